@@ -25,7 +25,7 @@ export const helpStyle: HelpConfiguration = {
     const required = command.options.filter(({ mandatory }) => mandatory).map(optionTerm)
     const operands = command.commands.length > 0 ? ['COMMAND'] : command.registeredArguments.map(argumentTerm)
     const words = [...operands, ...required.map((term) => term.replace(/^-\w, /, ''))]
-    // All words after the start of another program's command line belong to that program.
+    // After `COMMAND...`, all words belong to that command, so the options must come first.
     const isWrapper = operands.at(-1)?.includes('COMMAND...') === true
     return [fullName(command), ...(isWrapper ? ['[OPTIONS]', ...words] : [...words, '[OPTIONS]'])].join(' ')
   },

@@ -40,13 +40,13 @@ export async function knownServices(
     readServiceData(api, stack, [...sources]),
     existingServices(api, stack),
   ])
-  const own = withData.filter((service) => getStackName(service) === stack)
+  const stackData = withData.filter((service) => getStackName(service) === stack)
   const existing = present.map((service) => ({
     ...service,
     isRemoved: false,
-    data: own.find(({ spec }) => spec.Name === service.spec.Name)?.data ?? [],
+    data: stackData.find(({ spec }) => spec.Name === service.spec.Name)?.data ?? [],
   }))
-  const removed = own
+  const removed = stackData
     .filter(({ isRemoved }) => isRemoved)
     .map((service) => ({ ...service, nodeId: undefined }))
   // After a deployment from another directory, the project's files have other paths on the node.
@@ -65,7 +65,8 @@ export async function knownServices(
 
 async function readServiceData(api: DockerClient, stack: string, sources: readonly string[]) {
   const query = sources.join().length > maxSourcesLength ? {} : { stack, sources }
-  return (await call(api, 'GET /skep/v1/service-data', { query })).services
+  const { services } = await call(api, 'GET /skep/v1/service-data', { query })
+  return services
 }
 
 /** Fetches the services of a stack, each with the node of its newest container. */
@@ -75,7 +76,7 @@ async function existingServices(
 ): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
   const services = await call(api, 'GET /services', { query: { filters: buildStackFilter(stack) } })
   if (services.length === 0) return []
-  // A task lacks the stack's label if its service got that later.
+  // Filter by service, because a task lacks the stack's label if its service joined the stack later.
   const tasks = await call(api, 'GET /tasks', {
     query: { filters: { service: services.map(({ ID }) => ID) } },
   })
@@ -111,7 +112,7 @@ export function bindFacts(
   }
 }
 
-/** Replaces the facts about the nodes' files for a deployer, who may not ask for them. Earlier decisions then stay. */
+/** Returns stand-ins for a deployer, who may not inspect the nodes' files. With them, earlier placements stay as they are. */
 export function withoutNodePaths(
   api: DockerClient,
   nodeId: string,

@@ -77,21 +77,22 @@ export async function readContext(preparation: Preparation): Promise<DeployConte
     managerId: swarm.NodeID,
     isOneHost: swarm.Nodes === 1,
     known,
-    current: known.deployed.flatMap(({ spec, isRemoved }) => (isRemoved ? [] : spec)),
+    current: known.deployed.filter(({ isRemoved }) => !isRemoved).map(({ spec }) => spec),
   }
 }
 
 /** Reads the ports of the services that the user can see, if the project must choose from a range. */
 async function portOwners({ api, project }: Preparation): Promise<PortOwners> {
-  const wanted = Object.values(project.model.services).flatMap(({ ports = [] }) => ports)
-  const services = wanted.some(({ published }) => published?.includes('-'))
-    ? await call(api, 'GET /services')
-    : []
-  return new Map(
-    services.flatMap(({ Spec: { Name = '' }, Endpoint: { Ports = [] } }) =>
-      Ports.map(({ PublishedPort, Protocol = 'tcp' }) => [`${PublishedPort}/${Protocol}`, Name]),
-    ),
-  )
+  const ports = Object.values(project.model.services).flatMap((service) => service.ports ?? [])
+  const owners = new Map<string, string>()
+  if (!ports.some(({ published }) => published?.includes('-'))) return owners
+
+  for (const { Spec, Endpoint } of await call(api, 'GET /services')) {
+    for (const { PublishedPort, Protocol = 'tcp' } of Endpoint.Ports ?? []) {
+      owners.set(`${PublishedPort}/${Protocol}`, Spec.Name ?? '')
+    }
+  }
+  return owners
 }
 
 /** Formats the warning for an ignored key, such as `web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */

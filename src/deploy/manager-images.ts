@@ -11,7 +11,7 @@ import type { PullHeaders } from './registry.js'
 /** Runs a step that may take long, and shows the line from `describe` meanwhile. */
 export type ShowStep = <T>(describe: () => string, work: () => Promise<T>) => Promise<T>
 
-/** An image of the manager's engine. Its tag may move to another one. */
+/** An image of the manager's engine. It includes the ID, because a later build may move the tag. */
 export interface BuiltImage {
   readonly id: string
   readonly name: string
@@ -34,7 +34,7 @@ export class ManagerImages {
     this.#user = user
   }
 
-  /** Inspects an image, once until the images change. Returns undefined if the engine lacks it. */
+  /** Inspects an image, and caches the result until `changing` clears it. Returns undefined if the engine lacks it. */
   find(name: string): Promise<ImageInspect | undefined> {
     const inspect = () =>
       tolerating([404], this.#api.read(imageShape, 'GET', `/images/${name}/json`)).catch((error: unknown) => {
@@ -46,7 +46,7 @@ export class ManagerImages {
     return found
   }
 
-  /** Runs work that changes the engine's images, such as a build. */
+  /** Awaits work that changes the engine's images, such as a build, and then clears the cache of `find`. */
   changing<T>(work: Promise<T>): Promise<T> {
     return work.finally(() => this.#found.clear())
   }
@@ -95,7 +95,8 @@ export class ManagerImages {
     const saved = await this.#api.open('GET', `/images/${Id}/get`)
     const request = { upload: saved.body, headers: { 'Content-Type': 'application/x-tar' } }
     const send = () => call(to, 'POST /skep/v1/stacks/{id}/images', { id: stack, ...request })
-    return (await this.#user.showStep(() => `Uploading ${name}`, send)).digest
+    const { digest } = await this.#user.showStep(() => `Uploading ${name}`, send)
+    return digest
   }
 
   /**
@@ -103,9 +104,10 @@ export class ManagerImages {
    * pruning the parent layers that serve as build cache.
    */
   async setTag(name: string, id: string | undefined): Promise<void> {
-    if ((await this.find(name))?.Id === id) return
-    if (id === undefined || (await this.find(id)) === undefined)
-      await this.changing(this.#api.send('DELETE', `/images/${name}?noprune=1&force=1`))
-    else await this.changing(this.#api.send('POST', `/images/${id}/tag?${imageQuery('repo', name)}`))
+    const tagged = await this.find(name)
+    if (tagged?.Id === id) return
+    const exists = id !== undefined && (await this.find(id)) !== undefined
+    if (exists) await this.changing(this.#api.send('POST', `/images/${id}/tag?${imageQuery('repo', name)}`))
+    else await this.changing(this.#api.send('DELETE', `/images/${name}?noprune=1&force=1`))
   }
 }

@@ -16,10 +16,14 @@ const send = (message: TranslatorMessage) => process.send?.(message)
 const resolvers: ((response: EngineResponse) => void)[] = []
 
 function ask(question: TranslatorQuestion): Promise<EngineResponse> {
-  return new Promise((resolve) => send({ id: resolvers.push(resolve) - 1, question }))
+  return new Promise((resolve) => {
+    const id = resolvers.length
+    resolvers.push(resolve)
+    send({ id, question })
+  })
 }
 
-/** Remarks quote the model's keys, so a short model could make skepd hold megabytes for a client that does not read. */
+/** Limits notes and warnings. They quote the model's keys, so a small model could otherwise make skepd buffer megabytes. */
 const most = { remarks: 200, characters: 2000 }
 
 /** Leaves out the middle, because a remark starts with its key and ends with its reason. */

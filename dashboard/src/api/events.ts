@@ -11,7 +11,8 @@ export async function eventsSince(
     until: String(Date.now() / 1000),
     filters: { scope: ['swarm'], ...filters },
   }
-  const text = await (await open('GET /events', { query })).text()
+  const response = await open('GET /events', { query })
+  const text = await response.text()
   return text
     .split('\n')
     .filter(Boolean)

@@ -51,11 +51,12 @@ export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
       const isDown = attributes['state.new'] === 'down'
       const isBack = attributes['state.old'] === 'down'
       // Other node states only mean that a new leader is waiting to hear from the node.
-      const state = isDown ? 'is down' : isBack ? 'is back' : ''
+      let state = ''
+      if (isDown) state = 'is down'
+      else if (isBack) state = 'is back'
       const detail = [state, changed(attributes, ['availability', 'role'])].filter(Boolean).join(', ')
-      return detail === ''
-        ? undefined
-        : made(isDown ? 'fail' : 'off', `node ${name}`, detail, `/ui/nodes/${ID}`)
+      if (detail === '') return undefined
+      return made(isDown ? 'fail' : 'off', `node ${name}`, detail, `/ui/nodes/${ID}`)
     }
     case 'task': {
       const { 'state.new': state = '', 'service.name': service = '', service: serviceId = '' } = attributes
@@ -106,10 +107,9 @@ function changed(attributes: Readonly<Record<string, string>>, names: readonly s
   return names
     .filter((name) => attributes[`${name}.new`] !== undefined)
     .map((name) => {
-      const [before, after] = [attributes[`${name}.old`], attributes[`${name}.new`]].map((text = '') =>
-        shortImage(text),
-      )
-      return `${name} ${before === '' ? '' : `${before} → `}${after}`
+      const before = shortImage(attributes[`${name}.old`] ?? '')
+      const after = shortImage(attributes[`${name}.new`] ?? '')
+      return before === '' ? `${name} ${after}` : `${name} ${before} → ${after}`
     })
     .join(', ')
 }
@@ -117,18 +117,20 @@ function changed(attributes: Readonly<Record<string, string>>, names: readonly s
 /** Sorts entries newest first. Equal failures with no change between them are merged into one, with a count. */
 export function timeline(moments: readonly Moment[]): readonly Moment[] {
   const merged: Moment[] = []
+  /** The failures since the last other entry, each with its index in `merged`. */
   const failures = new Map<string, number>()
   for (const moment of moments.toSorted((a, b) => b.time - a.time)) {
-    const key = `${moment.text} ${moment.detail}`
-    const at = failures.get(key)
-    const known = at === undefined ? undefined : merged[at]
-    if (moment.isFailure !== true) failures.clear()
-    if (moment.isFailure === true && at !== undefined && known !== undefined) {
-      merged[at] = { ...known, times: known.times + 1 }
+    if (moment.isFailure !== true) {
+      failures.clear()
+      merged.push(moment)
       continue
     }
-    if (moment.isFailure === true) failures.set(key, merged.length)
-    merged.push(moment)
+
+    const key = `${moment.text} ${moment.detail}`
+    const index = failures.get(key) ?? merged.length
+    failures.set(key, index)
+    const newer = merged[index]
+    merged[index] = newer === undefined ? moment : { ...newer, times: newer.times + 1 }
   }
   return merged
 }

@@ -63,19 +63,15 @@ export function NodePage({ id }: { readonly id: string }) {
 
 function Buttons({ node }: { readonly node: Node }) {
   const { Availability, Role } = node.Spec
-  const actions: readonly Action[] = [
-    ...(Availability === 'active'
-      ? [setAvailability(node, 'drain'), setAvailability(node, 'pause')]
-      : [setAvailability(node, 'active')]),
-    setLabel(node, '', ''),
-    // The last manager can be neither demoted nor removed.
-    ...(isOneHost.value
-      ? []
-      : [
-          setRole(node, Role === 'manager' ? 'worker' : 'manager'),
-          removeNode(node, () => navigate('/ui/nodes')),
-        ]),
-  ]
+  const actions: Action[] = []
+  if (Availability === 'active') actions.push(setAvailability(node, 'drain'), setAvailability(node, 'pause'))
+  else actions.push(setAvailability(node, 'active'))
+  actions.push(setLabel(node, '', ''))
+  // The last manager can be neither demoted nor removed.
+  if (!isOneHost.value) {
+    actions.push(setRole(node, Role === 'manager' ? 'worker' : 'manager'))
+    actions.push(removeNode(node, () => navigate('/ui/nodes')))
+  }
   return (
     <div class="buttons">
       {actions.map((action) => (

@@ -49,11 +49,10 @@ function dataItems(
 }
 
 function clusterVolumes(): readonly Item[] {
-  const usersOf = usersBy((service) =>
-    (getContainerSpec(service)?.Mounts ?? []).flatMap(({ Type, Source }) =>
-      Type === 'cluster' ? Source : [],
-    ),
-  )
+  const usersOf = usersBy((service) => {
+    const mounts = getContainerSpec(service)?.Mounts ?? []
+    return mounts.filter(({ Type }) => Type === 'cluster').map(({ Source }) => Source)
+  })
   return Array.from(tables.volume.value.values(), ({ Name, CreatedAt = '' }) => ({
     kind: 'volume',
     id: Name,
@@ -119,8 +118,8 @@ export function ObjectsPage() {
         (getContainerSpec(service)?.Configs ?? []).map(({ ConfigID }) => ConfigID),
       ),
     },
-    ...(tables.volume.value.size === 0 ? [] : [{ title: 'Cluster volumes', items: clusterVolumes() }]),
   ]
+  if (tables.volume.value.size > 0) groups.push({ title: 'Cluster volumes', items: clusterVolumes() })
   return (
     <>
       <header>

@@ -25,8 +25,24 @@ const shownUrls = 2
 const needsAttention = ({ state, serviceName }: ServiceState) =>
   !isSettled(state) || troubled.value.has(serviceName)
 const countFaults = ({ states }: Application) => states.filter(needsAttention).length
-const listUrls = ({ states }: Application) =>
-  states.flatMap(({ sites = [] }) => sites.flatMap(({ url, redirectTo }) => (redirectTo ? [] : url)))
+
+function listUrls({ states }: Application): string[] {
+  const sites = states.flatMap((state) => state.sites ?? [])
+  return sites.filter(({ redirectTo }) => !redirectTo).map(({ url }) => url)
+}
+
+/** Lists the stacks, and then the services without a stack, except Skep's own proxy. */
+function listApplications(): readonly Application[] {
+  const applications: Application[] = Array.from(statesByStack.value, ([name, states]) => ({ name, states }))
+  for (const service of services.value) {
+    const isProxy = service.Spec.Labels?.['skep.http.proxy'] !== undefined
+    if (isProxy || getStackName(service) !== undefined) continue
+    const state = stateOf.value.get(service.ID)
+    if (state !== undefined)
+      applications.push({ name: state.serviceName, states: [state], serviceId: state.serviceId })
+  }
+  return applications
+}
 
 /** A stack has the state of its worst service. */
 export function StackMark({ states }: { readonly states: readonly ServiceState[] }) {
@@ -38,26 +54,17 @@ export function StackMark({ states }: { readonly states: readonly ServiceState[]
 
 /** Shows the applications that need attention first. */
 export function Applications() {
-  const all: readonly Application[] = [
-    ...Array.from(statesByStack.value, ([name, states]) => ({ name, states })),
-    ...services.value
-      .filter(
-        (service) =>
-          getStackName(service) === undefined && service.Spec.Labels?.['skep.http.proxy'] === undefined,
-      )
-      .flatMap(({ ID }) => stateOf.value.get(ID) ?? [])
-      .map((state) => ({ name: state.serviceName, states: [state], serviceId: state.serviceId })),
-  ]
-  const found = all
+  const applications = listApplications()
+  const matching = applications
     .filter((application) => matchesFilter(application.name, ...listUrls(application)))
     .sort((a, b) => countFaults(b) - countFaults(a) || byName(a.name, b.name))
   return (
     <>
       <header>
         <h1>Applications</h1>
-        {all.length > firstCards && <Filter label="Filter by name or address" />}
+        {applications.length > firstCards && <Filter label="Filter by name or address" />}
       </header>
-      {all.length === 0 && (
+      {applications.length === 0 && (
         <div class="card empty">
           <strong>Nothing is deployed yet</strong>
           <p class="quiet">
@@ -65,7 +72,7 @@ export function Applications() {
           </p>
         </div>
       )}
-      <First count={firstCards} of={found}>
+      <First count={firstCards} of={matching}>
         {(shown) => (
           <ul class="cards">
             {shown.map((application) => (
@@ -81,10 +88,13 @@ export function Applications() {
 function Card(application: Application) {
   const { name, states, serviceId } = application
   const urls = listUrls(application)
-  const own = states.flatMap((state) => tables.service.value.get(state.serviceId) ?? [])
-  const ports = own
+  const members = states
+    .map((state) => tables.service.value.get(state.serviceId))
+    .filter((service) => service !== undefined)
+  const ports = members
     .flatMap(({ Endpoint }) => Endpoint.Ports ?? [])
-    .flatMap((port) => port.PublishedPort ?? [])
+    .map((port) => port.PublishedPort)
+    .filter((port) => port !== undefined)
   return (
     <li class="card">
       <div class="head">
@@ -104,7 +114,7 @@ function Card(application: Application) {
       </div>
       <div class="release">
         {serviceId ? (
-          <span class="message">{shortImage(own[0]?.Spec.TaskTemplate?.ContainerSpec?.Image ?? '')}</span>
+          <span class="message">{shortImage(members[0]?.Spec.TaskTemplate?.ContainerSpec?.Image ?? '')}</span>
         ) : (
           <LatestDeployment stack={name} />
         )}

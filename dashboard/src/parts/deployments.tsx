@@ -35,12 +35,12 @@ function describeDeployment(
 
 function useHistory(stack: string) {
   const services = servicesByStack.value.get(stack) ?? []
-  // A verdict changes no service, but it changes the stack's problems.
+  // Reload when the stack's problems change too, because a deployment can end without a change to any service.
   const { problems = [] } = swarm.value ?? {}
-  const own = problems.filter((problem) =>
+  const stackProblems = problems.filter((problem) =>
     services.some((service) => problem.services.includes(serviceName(service))),
   )
-  const key = [...services.map(({ Version }) => Version.Index), ...own.map(({ id }) => id)].join()
+  const key = [...services.map(({ Version }) => Version.Index), ...stackProblems.map(({ id }) => id)].join()
   return useLoaded(key, () => call('GET /skep/v1/stacks/{id}/history', { id: stack }))
 }
 
@@ -111,9 +111,9 @@ function Summary({ of, history }: EntryProps) {
 function Details({ stack, of, history }: StackProps & EntryProps) {
   const { number, current, cause, changes } = of
   const [latest = of] = history
-  // Once the deployment before it is forgotten, all services of the oldest one look new.
-  const known =
-    of === history.at(-1) && number > 1 ? [] : changes.filter((change) => !isBookkeeping(change.changes))
+  // If the history has dropped the deployment before this one, all services would wrongly appear as new.
+  const lacksPredecessor = of === history.at(-1) && number > 1
+  const known = lacksPredecessor ? [] : changes.filter((change) => !isBookkeeping(change.changes))
   return (
     <div>
       {cause && <p class="error">{causeSentence(cause)}</p>}

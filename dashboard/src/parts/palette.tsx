@@ -21,33 +21,33 @@ interface Entry {
   readonly run: () => void
 }
 
-const entriesOfPages = (): readonly Entry[] =>
+const listPageEntries = (): readonly Entry[] =>
   pages.map(({ title, path }) => ({ text: title, kind: 'page', run: () => navigate(path) }))
 
-function allEntries(): readonly Entry[] {
-  const actions: readonly Entry[] = mayAct
-    ? services.value.flatMap((service) => {
-        const name = serviceName(service)
-        return [
-          ...(getReplicaCount(service) === undefined
-            ? []
-            : [{ text: `Scale ${name}`, kind: 'action', run: () => ask(scale(service)) }]),
-          { text: `Change the image of ${name}`, kind: 'action', run: () => ask(changeImage(service)) },
-        ]
-      })
-    : []
-  const ofAdministrator: readonly Entry[] = mayAdminister
-    ? [
-        ...nodes.value.map((node) => {
-          const availability = node.Spec.Availability === 'active' ? 'drain' : 'active'
-          const action = setAvailability(node, availability)
-          return { text: action.title, kind: 'action', run: () => ask(action) }
-        }),
-        { text: rebalance.title, kind: 'action', run: () => ask(rebalance) },
-      ]
-    : []
+/** Lists the actions that the user's role allows. */
+function listActionEntries(): readonly Entry[] {
+  const entries: Entry[] = []
+  const add = (text: string, run: () => void) => entries.push({ text, kind: 'action', run })
+  if (mayAct) {
+    for (const service of services.value) {
+      const name = serviceName(service)
+      if (getReplicaCount(service) !== undefined) add(`Scale ${name}`, () => ask(scale(service)))
+      add(`Change the image of ${name}`, () => ask(changeImage(service)))
+    }
+  }
+  if (mayAdminister) {
+    for (const node of nodes.value) {
+      const action = setAvailability(node, node.Spec.Availability === 'active' ? 'drain' : 'active')
+      add(action.title, () => ask(action))
+    }
+    add(rebalance.title, () => ask(rebalance))
+  }
+  return entries
+}
+
+function listAllEntries(): readonly Entry[] {
   return [
-    ...entriesOfPages(),
+    ...listPageEntries(),
     ...Array.from(servicesByStack.value.keys(), (name) => ({
       text: name,
       kind: 'stack',
@@ -68,21 +68,20 @@ function allEntries(): readonly Entry[] {
       kind: 'logs',
       run: () => showLogs({ service: service.ID }),
     })),
-    ...actions,
-    ...ofAdministrator,
+    ...listActionEntries(),
   ]
 }
 
 /** Returns the entries that contain every word. Entries that start with the text come first. */
 function search(text: string): readonly Entry[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean)
-  if (words.length === 0) return entriesOfPages()
-  const found = allEntries().filter((entry) => {
+  if (words.length === 0) return listPageEntries()
+  const matches = listAllEntries().filter((entry) => {
     const whole = `${entry.text} ${entry.kind}`.toLowerCase()
     return words.every((word) => whole.includes(word))
   })
   const isPrefix = (entry: Entry) => entry.text.toLowerCase().startsWith(text.toLowerCase())
-  return [...found.filter(isPrefix), ...found.filter((entry) => !isPrefix(entry))].slice(0, shownEntries)
+  return [...matches.filter(isPrefix), ...matches.filter((entry) => !isPrefix(entry))].slice(0, shownEntries)
 }
 
 export function Palette() {

@@ -128,7 +128,8 @@ function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
 
 function Help({ remedy, service }: { readonly remedy: PlacementRemedy; readonly service: Service }) {
   const { text, action } = describe(remedy, service)
-  if (!(remedy.kind === 'reserve' ? mayAct : mayAdminister) || action === undefined) return <>{text}</>
+  const isAllowed = remedy.kind === 'reserve' ? mayAct : mayAdminister
+  if (!isAllowed || action === undefined) return <>{text}</>
   return (
     <button type="button" onClick={() => ask(action)}>
       {text}
@@ -143,11 +144,10 @@ function describe(
   if (remedy.kind === 'reserve') {
     const { nanoCpus, memoryBytes } = remedy
     const { NanoCPUs = 0, MemoryBytes = 0 } = service.Spec.TaskTemplate?.Resources?.Reservations ?? {}
-    const less = [
-      ...(nanoCpus < NanoCPUs ? [`${cpus(nanoCpus)} CPUs`] : []),
-      ...(memoryBytes < MemoryBytes ? [`${bytes(memoryBytes)} of memory`] : []),
-    ]
-    return { text: `Reserve only ${less.join(' and ')}`, action: reserve(service, nanoCpus, memoryBytes) }
+    const amounts: string[] = []
+    if (nanoCpus < NanoCPUs) amounts.push(`${cpus(nanoCpus)} CPUs`)
+    if (memoryBytes < MemoryBytes) amounts.push(`${bytes(memoryBytes)} of memory`)
+    return { text: `Reserve only ${amounts.join(' and ')}`, action: reserve(service, nanoCpus, memoryBytes) }
   }
   const node = tables.node.value.get(remedy.nodeId)
   const name = node === undefined ? remedy.nodeId : hostname(node)

@@ -69,11 +69,12 @@ function readValue(text: string, lookup: Lookup): { readonly value: string; read
 /** Parses an env file with `format: raw`, in which everything after `=` is the literal value. */
 export function parseRawEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '' && !line.startsWith('#'))
-  const entries = lines.flatMap((line) => {
+  const variables = new Map<string, string>()
+  for (const line of lines) {
     const [name = '', value = lookup(name)] = line.split(/=(.*)/s)
-    return value === undefined ? [] : [[name, value] as const]
-  })
-  return { ...earlier, ...Object.fromEntries(entries) }
+    if (value !== undefined) variables.set(name, value)
+  }
+  return { ...earlier, ...Object.fromEntries(variables) }
 }
 
 /** Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose ignores. */
@@ -92,14 +93,15 @@ export function loadEnvironment(
   outer: Environment,
   readFile: ReadFile,
 ): Environment {
-  const read = files.reduce<Environment>((earlier, file) => {
+  let variables: Environment = {}
+  for (const file of files) {
     const content = readFile(file)
     if (content === undefined) throw new ComposeError(`cannot find ${file}`)
     try {
-      return parseEnvFile(content.toString('utf8'), createLookup(outer), earlier)
+      variables = parseEnvFile(content.toString('utf8'), createLookup(outer), variables)
     } catch (error) {
       throw new ComposeError(`${file}: ${(error as Error).message}`)
     }
-  }, {})
-  return { ...read, ...outer }
+  }
+  return { ...variables, ...outer }
 }

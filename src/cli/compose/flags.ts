@@ -41,9 +41,9 @@ export function rememberLine(leading: Argv, words: Argv): void {
 /** Returns this process's command with other flags for its project, for the user to paste. */
 export function commandWith(flags: ProjectFlags): Argv {
   const [verb = '', ...rest] = typed.words
-  // The other commands have no such flags of their own, and their words may be a container's.
+  // Only `deploy` and `up` take project flags after their name. In `run`, a `-f` may belong to the container's command.
   const args = verb === 'deploy' || verb === 'up' ? withoutProjectFlags(rest) : [...rest]
-  // In `skep deploy STACK`, the name would mean a service beside `-p`.
+  // Drop the STACK of `skep deploy STACK`, because together with `-p` it would mean a service.
   const hasNameFlag = [...typed.leading, ...rest].some((word) => /^(-[dy]*p|--project-name)/.test(word))
   const stackAt = verb === 'deploy' && !hasNameFlag ? args.indexOf(projectFlags.projectName ?? '') : -1
   if (stackAt >= 0) args.splice(stackAt, 1)

@@ -1,5 +1,5 @@
-// A repository's own settings can name programs, and anyone who can write a project's directory chooses them. That
-// includes a container that mounts it. So Git must not start any of them.
+// A Git repository's config can name commands to run, such as filters. Anyone who can write to the project's directory
+// can set them, including a container that mounts it. So this module keeps Git from running any of them.
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -12,7 +12,8 @@ async function git(cwd: string, args: readonly string[], variables: NodeJS.Proce
   // A partial clone would fetch a missing object, with the transport that its settings name.
   const env = { ...process.env, GIT_NO_LAZY_FETCH: '1', GIT_ALLOW_PROTOCOL: 'none', ...variables }
   const line = ['--no-optional-locks', '-c', 'core.fsmonitor=false', ...args]
-  return (await promisify(execFile)('git', line, { cwd, env, timeout: timeoutMs })).stdout.trim()
+  const { stdout } = await promisify(execFile)('git', line, { cwd, env, timeout: timeoutMs })
+  return stdout.trim()
 }
 
 /**
@@ -54,16 +55,18 @@ async function hasChanges(directory: string): Promise<boolean> {
 }
 
 /**
- * Returns the commit with which a `gitMessage` begins, if the directory's history lacks it. A shallow clone cannot
- * tell.
+ * Returns the commit in a message from `gitMessage`, if the directory's history lacks it. Returns undefined for a shallow
+ * clone, whose history is incomplete anyway.
  */
 export async function missingCommit(directory: string, message = ''): Promise<string | undefined> {
   const [, commit] = /^([\da-f]{7,})(?:-dirty)? /.exec(message) ?? []
-  const isShallow =
-    commit && (await git(directory, ['rev-parse', '--is-shallow-repository']).catch(() => undefined))
-  if (commit === undefined || isShallow !== 'false') return undefined
-  return git(directory, ['merge-base', '--is-ancestor', commit, 'HEAD']).then(
-    () => undefined,
-    () => commit,
-  )
+  if (commit === undefined) return undefined
+  const isShallow = await git(directory, ['rev-parse', '--is-shallow-repository']).catch(() => undefined)
+  if (isShallow !== 'false') return undefined
+  try {
+    await git(directory, ['merge-base', '--is-ancestor', commit, 'HEAD'])
+    return undefined
+  } catch {
+    return commit
+  }
 }

@@ -70,13 +70,13 @@ function findingLines({ check, result, measured, fix }: Finding, width: number):
 /** Formats the differences as a table, with the daemon's warnings. */
 export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
   if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
-  const found =
+  const lines =
     differences.length === 0
       ? ['No differences.']
       : table([['NETWORK', 'DIFFERENCE'], ...differences.map(({ network, what }) => [network, what])])
   return [
     ...warnings.map((warning) => `Warning: ${warning}`),
-    ...found,
+    ...lines,
     `Repaired since the daemon started: ${repaired}`,
   ].join('\n')
 }

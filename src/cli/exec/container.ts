@@ -14,13 +14,13 @@ interface Choice {
   readonly index?: number | undefined
   /** The name or ID of a node. */
   readonly node?: string | undefined
-  /** If no replica runs, accept the last container of each, provided that it is fit for this copy. */
+  /** Set for `skep cp`, which can also use the last container of each replica if none runs. */
   readonly copy?: { readonly path: string; readonly isWritten: boolean }
 }
 
 /**
- * Returns the container names of a service's running replicas. A container that is not healthy yet comes last, but
- * counts, because users want to find out why.
+ * Returns the container names of a service's running replicas. Containers that are not healthy yet come last. They are
+ * included because users enter them to find out why.
  * @throws {Error} if there is no such service or replica.
  */
 export async function findContainers(
@@ -43,8 +43,11 @@ export async function findContainers(
     running.length === 0 && copy !== undefined ? await lastTasks(api, name, tasks, copy) : running
   const [first, ...others] = chosen.map((task) => containerName(name, task))
   if (first !== undefined) return [first, ...others]
-  const which = `${index === undefined ? '' : ` ${index}`}${node === undefined ? '' : ` on ${node}`}`
-  throw new Error(`${name} has no running replica${which}: see ${inline(argv('skep ps', name))}`)
+
+  let replica = 'replica'
+  if (index !== undefined) replica += ` ${index}`
+  if (node !== undefined) replica += ` on ${node}`
+  throw new Error(`${name} has no running ${replica}: see ${inline(argv('skep ps', name))}`)
 }
 
 /**
@@ -58,9 +61,8 @@ async function lastTasks(
   { path, isWritten }: NonNullable<Choice['copy']>,
 ): Promise<readonly TaskResponse[]> {
   const created = tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID)
-  const last = [...groupBy(created, ({ Slot, NodeID }) => Slot ?? NodeID).values()].flatMap((all) =>
-    newestFirst(all).slice(0, 1),
-  )
+  const byReplica = groupBy(created, ({ Slot, NodeID }) => Slot ?? NodeID)
+  const last = [...byReplica.values()].flatMap((replicaTasks) => newestFirst(replicaTasks).slice(0, 1))
   const isKept = ({ Spec }: TaskResponse) =>
     writableMounts({ TaskTemplate: Spec }).some(({ Target = '' }) =>
       isWithin(posix.resolve('/', path), Target),

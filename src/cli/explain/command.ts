@@ -22,8 +22,9 @@ each reason to wait. If no task waits, explains the newest one.`,
   .addOption(formatOption('Text for people, or a list of what /skep/v1/tasks/ID/explain answers'))
   .action(async (name, { format }) => {
     const api = connect()
+    const taskIds = await tasksToExplain(api, name)
     const explanations = await Promise.all(
-      (await tasksToExplain(api, name)).map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
+      taskIds.map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
     )
     printAs(format, explanations, explanations.map(explanationText).join('\n\n'))
   })
@@ -109,8 +110,8 @@ function nodeName({ hostname, nodeId }: NodeVerdict, nodes: readonly NodeVerdict
   return isShared ? `${hostname} (${nodeId})` : hostname
 }
 
-function verdictText({ nodeId: own, fits }: NodeVerdict, nodeId: string | undefined): string {
-  if (own === nodeId) return fits ? 'here' : 'here, no longer fits'
+function verdictText({ nodeId, fits }: NodeVerdict, taskNodeId: string | undefined): string {
+  if (nodeId === taskNodeId) return fits ? 'here' : 'here, no longer fits'
   return fits ? 'fits' : 'no'
 }
 

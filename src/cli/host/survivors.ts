@@ -12,7 +12,7 @@ import type { NodeInventory } from './swarm.js'
 type KnownNode = Pick<NodeInventory, 'id' | 'destination'>
 
 const timeoutMs = 60_000
-/** The errors of OpenSSH if nothing answers at an address, or another machine does. */
+/** Matches OpenSSH's errors for an address at which nothing responds, or which now belongs to another machine. */
 const hostIsGone =
   /connect to host .*: (\w+ timed out|No route to host|Host is down)|REMOTE HOST IDENTIFICATION HAS CHANGED/
 const identityShape = new Shape(
@@ -31,37 +31,39 @@ async function fetchIdentity(api: DaemonClient) {
 }
 
 /**
- * Returns the destinations that still answer as these nodes.
- * @param restored the new manager, to which an old destination may lead by now. Without it, this is only an early
- *   check, which skips the hosts that give no clear answer.
- * @throws {Error} if a host gives no clear answer, and the user does not say that it is gone.
+ * Returns the SSH destinations at which these nodes still run.
+ * @param restored the new manager, which may have taken over an old destination. Without it, this is only an early
+ *   check, which skips the hosts whose state is unclear.
+ * @throws {Error} if a host's state is unclear, and the user does not confirm that it is gone.
  */
 export async function survivorsAmong(
   nodes: readonly KnownNode[],
   restored?: DaemonClient,
 ): Promise<readonly string[]> {
-  const own = restored && (await fetchIdentity(restored))
+  const restoredIdentity = restored && (await fetchIdentity(restored))
+  /** The errors of the hosts whose state is unclear, by destination. */
   const doubts = new Map<string, string>()
-  const found = await Promise.all(
-    nodes
-      .filter(({ destination }) => isDestination(destination))
-      .map(({ id, destination }) =>
-        fetchIdentity(sshHost(destination).api).then(
-          (identity) => (identity.nodeId === id && !isDeepStrictEqual(identity, own) ? [destination] : []),
-          (error: unknown) => {
-            // A node without a stored destination has that of its present address.
-            const mayBeOld = own !== undefined && destination !== `root@${own.ip}`
-            if (mayBeOld && !hostIsGone.test(errorText(error))) doubts.set(destination, errorText(error))
-            return []
-          },
-        ),
-      ),
-  )
+
+  async function isRunning({ id, destination }: KnownNode): Promise<boolean> {
+    const { api } = sshHost(destination)
+    try {
+      const identity = await fetchIdentity(api)
+      return identity.nodeId === id && !isDeepStrictEqual(identity, restoredIdentity)
+    } catch (error) {
+      // A node without an SSH label gets `root@ADDRESS` as its destination. For the restored manager, that is the new host.
+      const mayBeOld = restoredIdentity !== undefined && destination !== `root@${restoredIdentity.ip}`
+      if (mayBeOld && !hostIsGone.test(errorText(error))) doubts.set(destination, errorText(error))
+      return false
+    }
+  }
+
+  const reachable = nodes.filter(({ destination }) => isDestination(destination))
+  const results = await Promise.all(reachable.map(isRunning))
   for (const [destination, error] of doubts) await mustBeGone(destination, error)
-  return found.flat()
+  return reachable.filter((_, index) => results[index]).map(({ destination }) => destination)
 }
 
-/** A refused login may come from the old host, or from a stranger who has got its address. `--yes` cannot know which. */
+/** Asks even with `--yes`: only the user knows whether the old host refused the login, or a stranger with its address. */
 async function mustBeGone(destination: string, error: string): Promise<void> {
   console.error(`! cannot tell whether the old swarm still runs on ${destination}: ${error}`)
   const remedy = `shut ${destination} down, or see "If an old host still runs" in docs/backups.md`

@@ -28,7 +28,7 @@ export async function upgradeHosts(
   for (const node of outdatedNodes(await examineSwarm(manager), release)) {
     const host = await examineNodeHost(node)
     hosts.set(node.id, host)
-    // An interrupted run has installed the package, and the node is on its way back.
+    // An interrupted run has installed the package, so wait for the node to reconnect.
     if (typeof host === 'object' && host.release === release && host.nodeId === node.id)
       await awaitSwarm(manager, (now) => lackAfter(node.id, release, now))
   }
@@ -41,27 +41,27 @@ export async function upgradeHosts(
     ? [{ destination: lastManager.destination, text: `run "${imagesCommand}"` }]
     : []
   const steps = [...plan.steps, ...(images?.steps ?? imageSteps)]
-  if (!(await approve({ ...plan, steps, notes: [...plan.notes, ...(images?.notes ?? [])] }, options))) return
+  const notes = [...plan.notes, ...(images?.notes ?? [])]
+  if (!(await approve({ ...plan, steps, notes }, options))) return
+
   const print = getPrinter(options)
   const { UnlockKey } = await call(manager, 'GET /swarm/unlockkey')
   for (const step of plan.steps) {
     const host = sshHost(step.destination)
     print(`${step.destination}: ${step.text}`)
-    await host
-      .attempt(async () => {
+    try {
+      await host.attempt(async () => {
         await installSkep(host, step.file, step.isManager ? UnlockKey : '')
         await awaitSwarm(manager, (now) => lackAfter(step.nodeId, release, now))
       })
-      .catch((cause: unknown) => {
-        throw new Error(
-          `${errorText(cause)}\nThe upgrade has stopped. Fix this host, and run the command again`,
-          { cause },
-        )
-      })
+    } catch (cause) {
+      const remedy = 'The upgrade has stopped. Fix this host, and run the command again'
+      throw new Error(`${errorText(cause)}\n${remedy}`, { cause })
+    }
   }
-  print(
-    `Skep ${release} runs on all nodes${swarm.nodes.some(({ role }) => role === 'witness') ? ' except the witness' : ''}.`,
-  )
+  const hasWitness = swarm.nodes.some(({ role }) => role === 'witness')
+  print(`Skep ${release} runs on all nodes${hasWitness ? ' except the witness' : ''}.`)
+
   if (images !== undefined) await updateImages(images, options)
   for (const { destination, text } of imageSteps) {
     const host = sshHost(destination)

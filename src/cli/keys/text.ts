@@ -11,8 +11,11 @@ export function listKeyOwners({ keys }: KeyList, kind: KeyKind): readonly string
 
 export const listRefusals = ({ keys }: KeyList): readonly string[] => keys.flatMap(({ refusals }) => refusals)
 
-const ownKinds = (keys: KeyList['keys']) =>
-  keys.flatMap(({ kind, replacedBy }) => (replacedBy === 'skep' ? kind : [])).join(', ')
+/** Lists the kinds of keys that Skep can replace without the user. */
+function formatRotatedKinds(keys: KeyList['keys']): string {
+  const rotated = keys.filter(({ replacedBy }) => replacedBy === 'skep')
+  return rotated.map(({ kind }) => kind).join(', ')
+}
 
 export function listText(list: KeyList): string {
   const rows = list.keys.map(({ kind, replacedBy, names }) => [
@@ -36,18 +39,19 @@ export function listText(list: KeyList): string {
 /** Says what a user must know before a rotation. */
 export function planText(list: KeyList): string {
   const users = listKeyOwners(list, "users' CA") ?? []
-  return [
-    `Skep will replace: ${ownKinds(list.keys)}.`,
+  const lines = [
+    `Skep will replace: ${formatRotatedKinds(list.keys)}.`,
     `These managers get the new keys, so none of them may be stolen: ${listKeyOwners(list, 'data keys')?.join(', ')}.`,
-    ...(users.length > 0 ? [`These users lose their access until you renew it: ${users.join(', ')}.`] : []),
-  ].join('\n')
+  ]
+  if (users.length > 0) lines.push(`These users lose their access until you renew it: ${users.join(', ')}.`)
+  return lines.join('\n')
 }
 
 export function resultText(list: KeyList): string {
   const { rotation, keys } = list
   const done = keys.filter(({ refusals }) => refusals.length === 0)
   const state =
-    rotation?.nextStep === undefined ? [`Replaced: ${ownKinds(done)}.`] : unfinishedLines(rotation)
+    rotation?.nextStep === undefined ? [`Replaced: ${formatRotatedKinds(done)}.`] : unfinishedLines(rotation)
   return [...state, ...userLines(list)].join('\n')
 }
 

@@ -21,7 +21,7 @@ interface ReplicaLine extends LogLine {
   readonly replica: string
 }
 
-/** How long the lines of followed logs wait to be sorted. */
+/** With `--follow`, how long lines are buffered, so that those of different services can be sorted by time. */
 const sortingMs = 200
 
 export const logsCommand = new Command('logs')
@@ -57,9 +57,13 @@ too. Without a name, prints those of this directory's Compose project. Exits wit
     const named = await Promise.all(names.map((name) => findDeployed(api, name)))
     const here = names.length > 0 ? [] : await expandToServices(api, [{ kind: 'stack', name: stackHere() }])
     const services = [...new Set(named.flat()), ...here.map(({ name }) => name)]
-    for (const name of index === undefined ? [] : services)
-      if (!(await listTasks(api, { service: [name] })).some(({ Slot }) => Slot === index))
-        throw new Error(`${name} has no replica ${index}: see ${inline(argv('skep ps', name))}`)
+    if (index !== undefined) {
+      for (const name of services) {
+        const tasks = await listTasks(api, { service: [name] })
+        if (!tasks.some(({ Slot }) => Slot === index))
+          throw new Error(`${name} has no replica ${index}: see ${inline(argv('skep ps', name))}`)
+      }
+    }
     await printLogs(api, services, options)
   })
 
@@ -87,8 +91,11 @@ export async function printLogs(
 ): Promise<void> {
   const { follow, logPrefix, timestamps, format } = options
   const width = Math.max(...services.map((name) => `${name}.1`.length))
-  const formatLine = ({ replica, time, text }: ReplicaLine) =>
-    `${logPrefix ? `${replica.padEnd(width)} | ` : ''}${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
+  const formatLine = ({ replica, time, text }: ReplicaLine) => {
+    const prefix = logPrefix ? `${replica.padEnd(width)} | ` : ''
+    const timestamp = timestamps ? `${time} ` : ''
+    return prefix + timestamp + stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)
+  }
 
   const print = (lines: readonly ReplicaLine[]) => {
     const texts = lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line)))
@@ -108,12 +115,16 @@ export async function printLogs(
     for await (const lines of mergeLogs(logs)) print(lines)
     return
   }
-  // A silent service must not hold up the others.
+
+  // `mergeLogs` would wait for a silent service, so sort only the lines that arrive close together.
   const waiting: ReplicaLine[][] = []
   const flush = () => print(waiting.splice(0).flat().sort(byTime))
   await Promise.all(
     logs.map(async (log) => {
-      for await (const lines of log) if (waiting.push(lines) === 1) env.after(sortingMs, flush)
+      for await (const lines of log) {
+        waiting.push(lines)
+        if (waiting.length === 1) env.after(sortingMs, flush)
+      }
     }),
   )
   flush()
@@ -132,7 +143,11 @@ async function* readService(
     open(api, 'GET /services/{id}/logs', { id: service, query, signal }),
   ])
   const outdated = new Set(all ? [] : outdatedTasks(tasks).map(({ ID }) => ID))
-  const replicas = new Map(tasks.flatMap(({ ID, Slot }) => (Slot ? [[ID, `${service}.${Slot}`]] : [])))
+  const replicas = new Map<string, string>()
+  for (const { ID, Slot } of tasks) {
+    if (Slot) replicas.set(ID, `${service}.${Slot}`)
+  }
+
   for await (const frames of readFrames(response.body)) {
     const lines: ReplicaLine[] = []
     try {
@@ -145,7 +160,7 @@ async function* readService(
           lines.push({ time, taskId, stream, text, replica })
       }
     } finally {
-      // The lines before an error count too.
+      // Also yield the lines that came before an error.
       yield lines
     }
   }
@@ -153,12 +168,13 @@ async function* readService(
 
 /** Returns a task's slot, or the name of its node if it has none, or its ID if it is gone. */
 async function fetchSlot(api: DaemonClient, id: string): Promise<string | number> {
-  const { Slot, NodeID } = (await tolerating([404], call(api, 'GET /tasks/{id}', { id }))) ?? {}
-  if (Slot || !NodeID) return Slot ?? id
-  return (await tolerating([404], call(api, 'GET /nodes/{id}', { id: NodeID })))?.Description?.Hostname ?? id
+  const task = await tolerating([404], call(api, 'GET /tasks/{id}', { id }))
+  if (task?.Slot || !task?.NodeID) return task?.Slot ?? id
+  const node = await tolerating([404], call(api, 'GET /nodes/{id}', { id: task.NodeID }))
+  return node?.Description?.Hostname ?? id
 }
 
-/** Like Docker, also takes the output of `date +%s`. Other numbers are mistakes, such as milliseconds or `30` for `30m`. */
+/** Parses `--since` and `--until`. Like Docker, it accepts Unix seconds. It refuses other numbers, such as `30` for `30m`. */
 function unixSeconds(text: string): number {
   return /^(0|\d{9,10})(\.\d+)?$/.test(text) ? Number(text) : momentMs(text, env.nowMs()) / 1000
 }

@@ -43,10 +43,15 @@ terminal, the same command shows the progress again.`,
   .addOption(formatOption('What to print'))
   .action(async ({ dryRun, undo, finish, skip, keyFile, yes, format }) => {
     if (process.getuid?.() !== 0) throw new Error('only root can migrate a swarm: run it with sudo')
-    const goal: Goal = undo ? 'undo' : finish ? 'finish' : 'switch'
+    let goal: Goal = 'switch'
+    if (undo) goal = 'undo'
+    else if (finish) goal = 'finish'
     const request = { goal, skip }
-    const print = (text: string) => format === 'text' && console.log(text)
-    const { progress } = await unlocked(keyFile)
+    const print = (text: string) => {
+      if (format === 'text') console.log(text)
+    }
+
+    const { progress } = await readStatusAndUnlock(keyFile)
     // If the requested operation is already running, follow its progress instead of starting over. If the user asks for
     // the migration to Skep (`switch`) and it has already finished, just show its result.
     const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
@@ -59,10 +64,11 @@ terminal, the same command shows the progress again.`,
       print('')
     } else if (dryRun) throw new Error('the switch has begun: "skep migrate" shows it')
     if (!continues || !progress.isDone) {
-      const second = (await call('/start', request)) as MigrationReport | null
-      if (second !== null && second.obstacles.length > 0) {
-        print(reportText(second))
-        return conclude(second, format)
+      // The start checks again, and may find obstacles that are new.
+      const recheck = (await call('/start', request)) as MigrationReport | null
+      if (recheck !== null && recheck.obstacles.length > 0) {
+        print(reportText(recheck))
+        return conclude(recheck, format)
       }
     }
     process.once('SIGINT', () => {
@@ -92,7 +98,7 @@ function conclude(report: MigrationReport, format: string): void {
  * Returns the migration's status. Also sends the swarm's unlock key to the migration service, if this manager is locked
  * or the user passed `--key-file`.
  */
-async function unlocked(keyFile: string | undefined): Promise<MigrationStatus> {
+async function readStatusAndUnlock(keyFile: string | undefined): Promise<MigrationStatus> {
   const status = (await call('/status')) as MigrationStatus
   if (keyFile === undefined && !status.isLocked) return status
   const key =

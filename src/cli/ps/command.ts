@@ -43,11 +43,11 @@ directory, it lists the whole swarm.`,
     const api = connect()
     const isForScript = quiet || services || format === 'json'
     if (isForScript && !all && wanted.length === 0) wanted.push('running', 'restarting')
-    const found = await readRows(api, names, all || wanted.includes('exited'))
+    const allRows = await readRows(api, names, all || wanted.includes('exited'))
     const isWanted = (row: Row) => wanted.length === 0 || wanted.includes(statusInCompose(row))
     if (isForScript) {
       const showsOneOffs = all && !services
-      const containers = lastContainers(found).filter(
+      const containers = lastContainers(allRows).filter(
         (row) => isWanted(row) && (showsOneOffs || !row.isOneOff),
       )
       const stack = projectHere()?.stack
@@ -59,8 +59,8 @@ directory, it lists the whole swarm.`,
       for (const line of new Set(await Promise.all(texts))) console.log(line)
       return
     }
-    // For `--status exited`, `found` includes earlier tasks, which only `--all` shows.
-    const rows = !all && wanted.includes('exited') ? lastContainers(found) : found
+    // For `--status exited`, `allRows` includes earlier tasks, which only `--all` shows.
+    const rows = !all && wanted.includes('exited') ? lastContainers(allRows) : allRows
     console.log(formatRows(rows.filter(isWanted)))
   })
 

@@ -18,15 +18,16 @@ export const portCommand = new Command('port')
   .addOption(choiceOption('--protocol <tcp|udp>', 'The protocol').default('tcp'))
   .addOption(hostOption())
   .action(async (service, port, { index, protocol }) => {
-    const found = (await readRows(connect(), [service], false))
+    const rows = await readRows(connect(), [service], false)
+    const binding = rows
       .filter(({ name }) => index === undefined || name.endsWith(`.${index}`))
       .flatMap(({ bindings = [] }) => bindings)
-      .find((binding) => binding.target === port && binding.protocol === protocol)
-    if (found === undefined)
+      .find((candidate) => candidate.target === port && candidate.protocol === protocol)
+    if (binding === undefined)
       throw new Error(
         `no running replica of ${service} publishes ${port}/${protocol}: see ${inline(argv('skep ps', service))}`,
       )
-    console.log(`${found.address ?? '0.0.0.0'}:${found.published}`)
+    console.log(`${binding.address ?? '0.0.0.0'}:${binding.published}`)
   })
 
 export const imagesCommand = new Command('images')
@@ -72,6 +73,6 @@ export const statsCommand = new Command('stats')
       .filter((row) => all || statusInCompose(row) === 'running')
       .map(({ containerId }) => containerId)
     const flags = [`--format=${format}`, `--no-stream=${!stream}`, `--no-trunc=${!trunc}`]
-    // Without a name, it would show all containers of the manager.
+    // Without IDs, `docker stats` would show all containers of the manager.
     if (ids.length > 0) process.exitCode = await runDocker(['stats', ...flags, '--', ...ids])
   })

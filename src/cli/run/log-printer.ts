@@ -66,17 +66,20 @@ export class LogPrinter {
     for await (const frames of readOutput(response)) {
       for (const { stream, data } of frames) {
         if (stream === 3) throw new Error(data.toString().trim())
-        // A notice, such as that the node cannot be reached, is not there when the log is fetched again.
+        // Do not count a notice, such as that the node is unreachable, because a later request does not repeat it.
         if (stream === noticeStream) {
           await writeExactly(this.#stderr, data)
           continue
         }
-        const [before, printed] = [received.get(stream) ?? 0, this.#printed.get(stream) ?? 0]
-        received.set(stream, before + data.length)
-        if (before + data.length <= printed) continue
-        this.#printed.set(stream, before + data.length)
+        const start = received.get(stream) ?? 0
+        const end = start + data.length
+        received.set(stream, end)
+
+        const printed = this.#printed.get(stream) ?? 0
+        if (end <= printed) continue
+        this.#printed.set(stream, end)
         const out = stream === 2 ? this.#stderr : this.#stdout
-        await writeExactly(out, data.subarray(printed - before))
+        await writeExactly(out, data.subarray(printed - start))
       }
     }
   }

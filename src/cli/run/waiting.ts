@@ -7,7 +7,7 @@ import { env, pause } from '../env.js'
 /** Exit codes to use when the job's container did not return one. They match those of `timeout` and `docker run`. */
 export const exitCodes = { timedOut: 124, failed: 125 } as const
 
-/** A caller reads its service this often even without a change. That notices a dead host, which a stream would not. */
+/** How often `watchChanges` yields even without a change. The caller's next request then notices a dead host. */
 const recheckMs = 2000
 
 /** Yields at once, and then whenever a service or one of its tasks may have changed, until `cancelled` aborts. */
@@ -16,7 +16,8 @@ export async function* watchChanges(
   serviceId: string,
   cancelled = new AbortController().signal,
 ): AsyncGenerator<void> {
-  const [change, end] = [new Condition(), new AbortController()]
+  const change = new Condition()
+  const end = new AbortController()
   let hasChanged = false
   function note(): void {
     hasChanged = true
@@ -24,17 +25,18 @@ export async function* watchChanges(
   }
   async function listen(): Promise<void> {
     const { body } = await open(api, 'GET /skep/v1/watch', { signal: end.signal })
-    // The stream lacks the changes before its start.
+    // The stream does not report changes from before its start, so assume that there was one.
     note()
     for await (const line of readLines(body)) if (line.includes(serviceId)) note()
   }
   let listening: Promise<unknown> | undefined
   try {
     while (!cancelled.aborted) {
-      // If the stream fails, the caller's next read meets the same fault, and reports it.
-      listening ??= Promise.allSettled([listen(), pause(recheckMs, end.signal)]).then(
-        () => (listening = undefined),
-      )
+      // If the stream ends, open it again, at most once per `recheckMs`. Its errors can be ignored, because the
+      // caller's next request fails for the same reason.
+      listening ??= Promise.allSettled([listen(), pause(recheckMs, end.signal)]).then(() => {
+        listening = undefined
+      })
       hasChanged = false
       yield
       if (!hasChanged) await change.next(env, recheckMs, cancelled)

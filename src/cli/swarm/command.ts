@@ -30,19 +30,22 @@ Workers reconnect by themselves. Former managers that come back later join again
 function describe(recovered: Recovered): string {
   const { nodeId, advertiseAddr, formerManagers, nodes, services, secrets, configs, networks } = recovered
   const former = formerManagers.map(({ hostname, nodeId: id }) => (hostname === '' ? id : hostname))
-  return [
+  const lines = [
     `Swarm recovered: node ${nodeId} at ${advertiseAddr} is its only manager.`,
     `Kept: ${nodes} nodes, ${services} services, ${networks} networks, ${secrets} secrets, ${configs} configs.`,
-    ...(former.length === 0
-      ? []
-      : [
-          '',
-          `No longer managers: ${former.join(', ')}.`,
-          'They join again when they come back. To remove one that is gone for good: docker node rm --force NODE',
-        ]),
+  ]
+  if (former.length > 0) {
+    lines.push(
+      '',
+      `No longer managers: ${former.join(', ')}.`,
+      'They join again when they come back. To remove one that is gone for good: docker node rm --force NODE',
+    )
+  }
+  lines.push(
     '',
     'To add managers, run "docker swarm join-token manager" here, and the command that it prints on each new manager.',
-  ].join('\n')
+  )
+  return lines.join('\n')
 }
 
 export const swarmCommand = new Command('swarm')

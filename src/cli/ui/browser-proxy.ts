@@ -33,7 +33,7 @@ const headers = { ...pageHeaders, 'Cache-Control': 'no-store' }
 export const newSecret = (): string => randomBytes(32).toString('base64url')
 
 /**
- * Gives one browser access to the daemon. Every local program can reach the port, so API requests need the session's
+ * Gives one browser access to the daemon. Every local process can reach the port, so API requests need the session's
  * secret, which the browser gets in exchange for a one-time code. The page keeps the secret in `localStorage`, which is
  * private to one origin. A cookie would be sent to every port of the host.
  */
@@ -129,7 +129,8 @@ function send(response: ServerResponse, status: number, type: string, text: stri
 }
 
 function isEqual(a: string, b: string): boolean {
-  const [left, right] = [Buffer.from(a), Buffer.from(b)]
+  const left = Buffer.from(a)
+  const right = Buffer.from(b)
   return left.length === right.length && timingSafeEqual(left, right)
 }
 

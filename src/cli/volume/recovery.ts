@@ -9,7 +9,7 @@ const pollMs = 200
 /**
  * Waits until the applications run on their restored data, and have a new backup. Call it after the last restore,
  * because an application may need several.
- * @param maxWaitMs the time for an obstacle to pass by itself, as when a task waits for its next restart.
+ * @param maxWaitMs how long to wait for obstacles to go away, such as a task's delay before its next restart.
  * @returns the exit code.
  */
 export async function followRecoveries(
@@ -19,7 +19,8 @@ export async function followRecoveries(
   maxWaitMs = 60_000,
 ): Promise<number> {
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
-  let [code, blockedMs] = [0, 0]
+  let code = 0
+  let blockedMs = 0
   for (const id of moveIds) {
     for (; ; await pause(pollMs)) {
       const { recovery, lacking } = await readWithRetries(
@@ -37,18 +38,24 @@ export async function followRecoveries(
       }
       if (obstacle !== '') blockedMs += pollMs
       const isBlocked = obstacle !== '' && blockedMs > maxWaitMs
-      if (step === 'saving') show(`Making a new backup of ${replica}`)
-      else if (step === 'starting' && !isBlocked)
-        show(awaited && `Waiting for ${awaited}${obstacle && `: ${obstacle}`}`)
-      else {
-        show('')
-        if (format === 'text' && restarted.length > 0) console.log(`Started ${restarted.join(', ')} again.`)
-        if (obstacle === '') break
+      if (step === 'saving') {
+        show(`Making a new backup of ${replica}`)
+        continue
+      }
+      if (step === 'starting' && !isBlocked) {
+        const reason = obstacle === '' ? '' : `: ${obstacle}`
+        show(awaited === '' ? '' : `Waiting for ${awaited}${reason}`)
+        continue
+      }
+
+      show('')
+      if (format === 'text' && restarted.length > 0) console.log(`Started ${restarted.join(', ')} again.`)
+      if (obstacle !== '') {
         const fault = step === 'starting' ? `${awaited} does not work yet` : 'its new backup has failed'
         console.error(`! ${replica} has its data, but ${fault}: ${obstacle}. See 'skep status'`)
         code = 1
-        break
       }
+      break
     }
   }
   return code

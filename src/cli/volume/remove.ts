@@ -23,14 +23,14 @@ export async function remove(
   { node, format, dryRun, yes }: RemoveOptions,
 ): Promise<void> {
   const api = connect()
-  const all = await call(api, 'GET /skep/v1/volumes')
-  for (const warning of all.warnings) console.error(`! the list may be incomplete: ${warning}`)
+  const list = await call(api, 'GET /skep/v1/volumes')
+  for (const warning of list.warnings) console.error(`! the list may be incomplete: ${warning}`)
   const volumes = []
-  for (const id of new Set(wanted.map((name) => fullName(all, name))))
-    volumes.push(
-      ...(await call(api, 'POST /skep/v1/volumes/{id}/remove/plan', { id, query: { node } })).volumes,
-    )
-  const toRemove = { ...all, volumes }
+  for (const id of new Set(wanted.map((name) => resolveVolumeName(list, name)))) {
+    const plan = await call(api, 'POST /skep/v1/volumes/{id}/remove/plan', { id, query: { node } })
+    volumes.push(...plan.volumes)
+  }
+  const toRemove = { ...list, volumes }
   printAs(format, toRemove, deletionText(toRemove))
   if (dryRun) return
   if (!yes) await confirm('Delete these volumes forever?')
@@ -40,31 +40,37 @@ export async function remove(
   }
 }
 
-/** Unlike `findData`, this takes no service for its volumes, and prefers no meaning to another. */
-function fullName({ volumes }: NodeVolumeList, wanted: string): string {
-  // The swarm explains why it refuses a path.
+/** Is stricter than `findData`: it accepts no service's name in place of its volumes, and refuses an ambiguous name. */
+function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string {
+  // Pass a path on, because the swarm's refusal explains why it cannot be removed.
   if (wanted.includes('/')) return wanted
-  const [here, known] = [projectHere(), volumes.map(({ name }) => name)]
+  const here = projectHere()
+  const known = volumes.map(({ name }) => name)
   const meanings = here === undefined ? [wanted] : [`${here.stack}_${wanted}`, wanted]
   const [name, other] = meanings.filter((meaning) => known.includes(meaning))
   if (other !== undefined)
     throw new Error(
       `${wanted} can mean volume ${name} or ${other}: write the first in full, or delete the second from another directory`,
     )
-  // Otherwise a repeated `skep volume rm data` would delete somebody else's volume `data`.
-  const declared = declaredName(wanted)
-  if (declared !== undefined && declared !== name)
-    throw new UnknownName(
-      `${wanted} means volume ${declared} in this directory${known.includes(declared) ? ': write that name' : ", and no node has it: see 'skep volume ls'"}`,
-    )
+  // A name that the project declares means only its volume. Otherwise a second `skep volume rm data` would delete
+  // somebody else's volume `data`.
+  const declared = findDeclaredName(wanted)
+  if (declared !== undefined && declared !== name) {
+    const remedy = known.includes(declared)
+      ? ': write that name'
+      : ", and no node has it: see 'skep volume ls'"
+    throw new UnknownName(`${wanted} means volume ${declared} in this directory${remedy}`)
+  }
   if (name !== undefined) return name
   const hint = didYouMean(meanings.flatMap((meaning) => nearest(meaning, known))) ?? "See 'skep volume ls'"
   throw new UnknownName(`no node has volume ${wanted}. ${hint}`)
 }
 
 /** Returns the full name of the volume that this directory's project has under `key`. */
-function declaredName(key: string): string | undefined {
+function findDeclaredName(key: string): string | undefined {
   const volume = declarationHere('volumes', key)
   if (volume === undefined) return undefined
-  return asText(valueAt(volume, ['name'])) ?? (valueAt(volume, ['external']) ? key : `${stackHere()}_${key}`)
+  const explicitName = asText(valueAt(volume, ['name']))
+  if (explicitName !== undefined) return explicitName
+  return valueAt(volume, ['external']) ? key : `${stackHere()}_${key}`
 }

@@ -2,11 +2,11 @@ import { tolerating } from '../../client/daemon-client.js'
 import { errorText } from '../../model/errors.js'
 import { call, type Api } from '../../routes/call.js'
 
-/** Asks the target whether it has a backup of a volume or path. @throws if the target cannot be read. */
+/** Whether the backup target has a snapshot of a volume or path. @throws if the target cannot be read. */
 export async function isInTarget(api: Api, name: string, replica: string): Promise<boolean> {
   const query = { volume: name, replica }
-  const found = await tolerating([404], call(api, 'GET /skep/v1/backups/snapshots', { query }))
-  return found !== undefined && found.snapshots.length > 0
+  const response = await tolerating([404], call(api, 'GET /skep/v1/backups/snapshots', { query }))
+  return response !== undefined && response.snapshots.length > 0
 }
 
 /**
@@ -33,15 +33,17 @@ export async function restoreLostData(
       return { count: unsaved.size, isComplete: lacking.length === 0 }
     }
     const { name: replica, lost, saved, leftOut = [] } = next
-    const [names, rest]: [string[], string[]] = [[], []]
-    unsaved.set(replica, rest)
+    const restorable: string[] = []
+    const withoutBackup: string[] = []
+    unsaved.set(replica, withoutBackup)
     try {
       for (const name of lost) {
         const mayBeSaved = target !== '' && !leftOut.includes(name)
-        if (saved.includes(name) || (mayBeSaved && (await isInTarget(api, name, replica)))) names.push(name)
-        else rest.push(name)
+        const hasBackup = saved.includes(name) || (mayBeSaved && (await isInTarget(api, name, replica)))
+        if (hasBackup) restorable.push(name)
+        else withoutBackup.push(name)
       }
-      if (names.length > 0) await restore(names, replica)
+      if (restorable.length > 0) await restore(restorable, replica)
     } catch (error) {
       console.error(`${replica}: ${errorText(error)}`)
     }

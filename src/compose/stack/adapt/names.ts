@@ -21,10 +21,10 @@ export const adaptNames: Adaptation = (model, report) => {
   return mapServices(model, (service, key) => {
     const containerName = service.container_name ?? `${model.name}-${key}-1`
     const labels = { [containerNameLabel]: containerName, ...service.deploy?.labels }
-    const own = service.domainname && service.hostname ? [service.hostname] : []
+    const hostnames = service.domainname && service.hostname ? [service.hostname] : []
     const networks = mapValues(service.networks ?? {}, (settings, network) => {
       const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
-      const added = [...own, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
+      const added = [...hostnames, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
       return { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] }
     })
     return { ...withHostname(service, key, report), deploy: { ...service.deploy, labels }, networks }
@@ -54,24 +54,20 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
       `the network \`bridge\` has no names in a swarm; remove network_mode from ${from} and ${to}`,
     )
   if (alias === to) return
-  const hasAlias = (
-    key: string,
-    { container_name: name, networks: joined = {} }: ServiceModel,
-    network: string,
-  ) => Object.hasOwn(joined, network) && [key, name, ...(joined[network]?.aliases ?? [])].includes(alias)
-  const rival = Object.entries(services).find(
-    ([key, service]) =>
-      key !== to &&
-      networks.some(
-        (network) =>
-          hasAlias(key, service, network) ||
-          links.some(
-            (other) => other.to === key && other.alias === alias && other.networks.includes(network),
-          ),
-      ),
-  )
-  if (rival !== undefined)
-    report.refuse(path, `${alias} would name both ${to} and ${rival[0]} in one network; choose another alias`)
+
+  for (const [key, { container_name: containerName, networks: joined = {} }] of Object.entries(services)) {
+    if (key === to) continue
+    for (const network of networks) {
+      const names = Object.hasOwn(joined, network)
+        ? [key, containerName, ...(joined[network]?.aliases ?? [])]
+        : []
+      const isLinked = links.some(
+        (other) => other.to === key && other.alias === alias && other.networks.includes(network),
+      )
+      if (names.includes(alias) || isLinked)
+        report.refuse(path, `${alias} would name both ${to} and ${key} in one network; choose another alias`)
+    }
+  }
 }
 
 /** Folds `domainname` and `uts` into the host name, because a service spec has no fields for them. */
