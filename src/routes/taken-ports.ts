@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { mapLimit } from '../env/map-limit.js'
-import { keptPorts } from '../manager/policy/good-release.js'
+import { listKeptPorts } from '../manager/policy/good-release.js'
 import { SwarmError } from '../model/errors.js'
 import { portText, publishedText, type TakenPort, type WantedPort } from '../model/networks/host-ports.js'
 import { readValidLabel } from '../model/labels/index.js'
@@ -33,7 +33,7 @@ export async function checkPortsAreFree(
   const published = new Set(
     [
       ...view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports ?? []),
-      ...view.services.unsorted().flatMap((service) => keptPorts(view, service)),
+      ...view.services.unsorted().flatMap((service) => listKeptPorts(view, service)),
     ].map(publishedText),
   )
   const wanted = specs

@@ -9,7 +9,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, isLive } from '../../model/tasks/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { Tx } from '../../store/store.js'
-import { dropEarlierReleases, servicesNeeding, specsInUse } from '../policy/good-release.js'
+import { dropEarlierReleases, servicesNeeding, listSpecsInUse } from '../policy/good-release.js'
 import { ingressNetwork, needsIngress } from '../policy/ingress.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -89,7 +89,7 @@ export function obstacleToRemoval(
   const describeService = (service: Service) =>
     visibility.includes(getStackName(service)) ? `service ${service.id}` : foreignService
   if (spec.Ingress === true) {
-    const service = tx.services.list().find((service) => specsInUse(tx, service).some(needsIngress))
+    const service = tx.services.list().find((service) => listSpecsInUse(tx, service).some(needsIngress))
     return service && `ingress network cannot be removed because ${describeService(service)} depends on it`
   }
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {

@@ -5,18 +5,18 @@ import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
-import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
+import { isSettled, serviceState, explainAutoRollback } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import {
   listAttempts,
-  deployedServices,
+  listDeployedServices,
   listDeployments,
   isAttempted,
-  openDeployment,
-  runningDeployment,
+  findOpenDeployment,
+  findRunningDeployment,
   storeVerdict,
-  withNames,
-  workingDeployments,
+  normalizeSpec,
+  listGoodDeployments,
   type Attempted,
   findAttempt,
 } from '../policy/deployments.js'
@@ -96,15 +96,15 @@ export function checkIsLatest(view: View, stack: string, id: string): void {
 export function lastWorkingDeployment(view: View, stack: string): number | undefined {
   const { number: now = 0, attempt } = findLastRequested(view, stack) ?? {}
   if (attempt?.isRollback) return now
-  return workingDeployments(view, stack).findLast(({ number }) => number < now)?.number
+  return listGoodDeployments(view, stack).findLast(({ number }) => number < now)?.number
 }
 
 /** Whether a user has changed a service since the last deployment. Scaling and a failed service's return do not count. */
 function hasUsersChange(view: View, last: Deployment): boolean {
-  const open = openDeployment(view, last.stack)
-  const deployed = open === undefined ? [] : deployedServices(view, open)
+  const open = findOpenDeployment(view, last.stack)
+  const deployed = open === undefined ? [] : listDeployedServices(view, open)
   const returned = deployed
-    .filter((service) => whyUndone(view, service) !== undefined)
+    .filter((service) => explainAutoRollback(view, service) !== undefined)
     .map(({ spec }) => spec.Name)
   const compared = ({ services }: Content) =>
     services.filter(({ Name }) => !returned.includes(Name)).map((spec) => ({ ...spec, Mode: undefined }))
@@ -117,7 +117,7 @@ function hasUsersChange(view: View, last: Deployment): boolean {
  */
 export function closeDeployment(tx: Tx, stack: string): number | undefined {
   const last = listDeployments(tx, stack).at(-1)
-  const open = openDeployment(tx, stack)
+  const open = findOpenDeployment(tx, stack)
   const changed = findUnrecordedState(tx, stack)
   if (changed !== undefined) storeEntry(tx, changed)
   if (open !== undefined) return servesSoFar(tx, open) ? open.number : open.attempt.lastGood
@@ -138,7 +138,7 @@ function servesSoFar(tx: Tx, deployment: Attempted): boolean {
     hasReached(tx, service, 'serving', tx.clusterMs)
   const { state, cause } = deployment.attempt
   if (state !== 'running' || cause !== undefined) return false
-  const services = deployedServices(tx, deployment)
+  const services = listDeployedServices(tx, deployment)
   return services.every((service) => hasNamedRelease(tx, deployment, service) && serves(service))
 }
 
@@ -176,11 +176,11 @@ export function beginDeployment(
   const entry = kept.at(-1)
   if (entry === undefined) return
   if (tx.removedStacks.get(stack) !== undefined) tx.remove('removedStacks', stack)
-  const running = runningDeployment(tx, stack)
+  const running = findRunningDeployment(tx, stack)
   if (running !== undefined && running.id !== entry.id) storeVerdict(tx, running, { state: 'superseded' })
 
   // A deployment that begins again before it is done has proven nothing, so the new run inherits its open questions.
-  const repeated = openDeployment(tx, stack)?.attempt
+  const repeated = findOpenDeployment(tx, stack)?.attempt
   const goodNumber = repeated === undefined ? lastGood : repeated.lastGood
   const good = kept.find(({ number }) => number === goodNumber)
   const unproven = (repeated?.services ?? []).filter(({ isChanged }) => isChanged).map(({ name }) => name)
@@ -238,7 +238,7 @@ function listDeferredRemovals(tx: Tx, dropped: readonly StackChange[]): Pruned[]
 
 /** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */
 export function stillResumed(view: View, stack: string, lastGood: number | undefined): readonly string[] {
-  const running = runningDeployment(view, stack)
+  const running = findRunningDeployment(view, stack)
   if (running === undefined || running.number === lastGood) return []
   return running.attempt.resumed ?? []
 }
@@ -296,7 +296,7 @@ function findUnrecordedState(view: View, stack: string): StackState | undefined 
     view,
     stack,
     getLatestChangeMs(view, stack),
-    openDeployment(view, stack)?.attempt.pruned,
+    findOpenDeployment(view, stack)?.attempt.pruned,
   )
   return state?.number === 1 && state.services.length === 0 ? undefined : state
 }
@@ -340,7 +340,7 @@ function snapshotStack(view: View, stack: string, pruned: readonly Pruned[]): Co
       .filter((network) => !leaving.has(network.id))
       .sort(byText(({ spec }) => spec.Name))
       .map(({ spec }) => spec),
-    services: services.map(({ spec }) => withNames(view, spec)),
+    services: services.map(({ spec }) => normalizeSpec(view, spec)),
     dependencies: services.flatMap(({ dependsOn = [] }) => dependsOn),
     composeServices: services.flatMap(({ compose }) => compose ?? []),
   }

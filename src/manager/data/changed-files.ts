@@ -15,7 +15,7 @@ import { isDead, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
-import { openDeployment } from '../policy/deployments.js'
+import { findOpenDeployment } from '../policy/deployments.js'
 import { findCopy, tasksUsing } from './copies.js'
 import { mountsCopy, listNonLocalMounts } from './mounts.js'
 import { mayHaveStarted } from '../policy/current-task.js'
@@ -31,7 +31,7 @@ const identifyImage = (spec: TaskSpec | undefined) => imageKey(spec?.ContainerSp
 export function hasNewImage(view: View, task: Task): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined || isRollback(service)) return false
-  if (openDeployment(view, getStackName(service)) === undefined) return false
+  if (findOpenDeployment(view, getStackName(service)) === undefined) return false
   return identifyImage(task.spec) !== identifyImage(service.previousSpec?.TaskTemplate)
 }
 
@@ -63,7 +63,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
   if (writableMounts(previous).length === 0) return undefined
   const oldImage = identifyImage(previous.TaskTemplate)
   const stack = getStackName(service)
-  const sinceMs = service.good?.untilMs ?? openDeployment(view, stack)?.attempt.startedAtMs
+  const sinceMs = service.good?.untilMs ?? findOpenDeployment(view, stack)?.attempt.startedAtMs
   if (sinceMs === undefined || oldImage === identifyImage(service.spec.TaskTemplate)) return undefined
   const risk = `${inline(argv('skep rollback', stack ?? previous.Name))} would start the old image on those files, and it may crash or destroy data`
 

@@ -29,7 +29,7 @@ import {
 import { earlierReleases } from '../../model/services/releases.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
-import { releaseAfter } from '../policy/current-task.js'
+import { findSuccessorRelease } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
 
 /** A patch for a `LocalVolume` that clears the flags of an old, found or mismatched copy. */
@@ -332,5 +332,5 @@ export function specOfReplica(view: View, replica: string): Service['spec'] | un
   if (service === undefined || earlierReleases(service).length === 0) return service?.spec
   const task = view.tasks.by('service', service.id).find((task) => replicaName(task) === replica)
   if (task === undefined) return service.spec
-  return releaseAfter(view, task)?.spec ?? service.spec
+  return findSuccessorRelease(view, task)?.spec ?? service.spec
 }

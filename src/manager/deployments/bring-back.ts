@@ -18,7 +18,7 @@ import { findNeededResource } from '../control/stacks/prune.js'
 import { protectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/current-task.js'
 import { stopService } from '../policy/stop-service.js'
-import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
+import { listDeployedServices, findLastGoodDeployment, type Attempted } from '../policy/deployments.js'
 
 /**
  * Recreates the displaced services of a halted deployment, and clears `Attempt.displaced`. If the swarm refuses such a
@@ -51,9 +51,9 @@ export async function settleDisplaced(
  */
 function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: Attempted): void {
   const { displaced = [], resumed = [], byDeployer } = deployment.attempt
-  const lastGood = rollbackTarget(tx, deployment)
+  const lastGood = findLastGoodDeployment(tx, deployment)
   if (lastGood === undefined) return
-  const deployed = deployedServices(tx, deployment)
+  const deployed = listDeployedServices(tx, deployment)
   // The features' checks must not mistake this write for an administrator's.
   if (byDeployer) tx.visibility = getStackVisibility(lastGood.stack)
 

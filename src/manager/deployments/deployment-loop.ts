@@ -6,7 +6,12 @@ import type { ControlPart } from '../control/context.js'
 import { prune, pruneToFreeResources } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { withLastLines, type ReadLogs } from '../orchestrator/first-failure-loop.js'
-import { deployedServices, openDeployment, storeVerdict, type Attempted } from '../policy/deployments.js'
+import {
+  listDeployedServices,
+  findOpenDeployment,
+  storeVerdict,
+  type Attempted,
+} from '../policy/deployments.js'
 import { settleDisplaced } from './bring-back.js'
 import type { DeploymentCheck, CheckFailure } from './check.js'
 import type { ReleaseVerdict } from './service-verdict.js'
@@ -48,7 +53,7 @@ export function deploymentLoop(
 
     function track(stack: string): void {
       const tracked = open.get(stack)
-      const latest = openDeployment(view, stack)
+      const latest = findOpenDeployment(view, stack)
       const isSameAttempt = tracked?.id === latest?.id && tracked?.startedAtMs === latest?.attempt.startedAtMs
       if (isSameAttempt) return
       if (tracked !== undefined) queue.forget(tracked.id)
@@ -65,14 +70,14 @@ export function deploymentLoop(
     }
 
     async function advance(id: string, signal: AbortSignal): Promise<void> {
-      const deployment = openDeployment(view, view.deployments.get(id)?.stack)
+      const deployment = findOpenDeployment(view, view.deployments.get(id)?.stack)
       if (deployment === undefined) return
       const { stack, attempt } = deployment
       const tracked = open.get(stack)
       if (tracked === undefined) return
       const write: Write = (change) =>
         store.update((tx) => {
-          const isSameAttempt = isDeepStrictEqual(openDeployment(tx, stack)?.attempt, attempt)
+          const isSameAttempt = isDeepStrictEqual(findOpenDeployment(tx, stack)?.attempt, attempt)
           if (isSameAttempt) change(tx, judge(tx, deployment, tx.clusterMs))
         })
 
@@ -114,7 +119,7 @@ export function deploymentLoop(
       if (releases.wasAskedWithin(pauseMs, clock.nowMs())) return
       const failures = await releases.ask(
         deployment,
-        deployedServices(view, deployment),
+        listDeployedServices(view, deployment),
         clock.nowMs(),
         signal,
       )

@@ -5,7 +5,12 @@ import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
 import { fillingTasks } from '../orchestrator/slot.js'
 import { listSlots } from '../orchestrator/status/service-state.js'
-import { deployedServices, hasChanged, type Attempted, rollbackTarget } from '../policy/deployments.js'
+import {
+  listDeployedServices,
+  hasChanged,
+  type Attempted,
+  findLastGoodDeployment,
+} from '../policy/deployments.js'
 
 /**
  * Pauses the updates of a failed deployment's other services.
@@ -15,7 +20,7 @@ import { deployedServices, hasChanged, type Attempted, rollbackTarget } from '..
 export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const { attempt, dependencies, number } = deployment
   // The stack has never worked, so there is no earlier version to protect.
-  if (rollbackTarget(tx, deployment) === undefined) return false
+  if (findLastGoodDeployment(tx, deployment) === undefined) return false
   const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
   if (isOptional) return false
@@ -23,7 +28,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   if (!hasChanged(deployment, culprit)) return false
 
   const message = `update paused because ${culprit} failed in deployment ${number}`
-  for (const service of deployedServices(tx, deployment)) {
+  for (const service of listDeployedServices(tx, deployment)) {
     if (attempt.byDeployer && obstacleToDeployer(tx, service.spec) !== undefined) continue
     if (service.spec.Name === culprit || !hasSlotsLeftToUpdate(tx, service)) continue
     tx.update('services', service.id, {

@@ -3,10 +3,10 @@ import { mapLimit } from '../../env/map-limit.js'
 import type { Service } from '../../model/objects.js'
 import { isSite } from '../../model/services/sites.js'
 import type { Tx, View } from '../../store/store.js'
-import { relatedServices } from '../orchestrator/dependencies/related.js'
+import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import { failUpdate, mayRollBack } from '../orchestrator/update/failure.js'
-import { deployedServices, hasChanged, type Attempted } from '../policy/deployments.js'
+import { listDeployedServices, hasChanged, type Attempted } from '../policy/deployments.js'
 import type { CheckFailure, DeploymentCheck } from './check.js'
 import { judgeService } from './service-verdict.js'
 
@@ -46,11 +46,11 @@ export class ReleaseChecks {
    */
   listUntried(view: View, nowMs: number): readonly Service[] {
     const serves = (service: Service) => hasReached(view, service, 'serving', nowMs)
-    return deployedServices(view, this.#begun).filter(
+    return listDeployedServices(view, this.#begun).filter(
       (service) =>
         this.#untried.has(service.spec.Name) &&
         judgeService(view, service, nowMs).state === 'done' &&
-        relatedServices(view, [service], 'dependencies').every(serves),
+        listRelatedServices(view, [service], 'dependencies').every(serves),
     )
   }
 

@@ -19,13 +19,13 @@ import {
   serviceState,
   listSlots,
   slotStates,
-  whyUndone,
+  explainAutoRollback,
 } from '../orchestrator/status/service-state.js'
 import { causeOfTask } from '../orchestrator/status/cause.js'
 import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { findStage, hasReached, hasSlotFailed } from '../orchestrator/status/stage.js'
 import { mustComplete } from '../policy/completion.js'
-import { openDeployment } from '../policy/deployments.js'
+import { findOpenDeployment } from '../policy/deployments.js'
 import { findCandidate, findCurrentTask } from '../policy/current-task.js'
 
 export type ReleaseVerdict =
@@ -51,15 +51,15 @@ export function judgeService(
   if (service.cron !== undefined) return done
 
   const { state } = serviceState(view, service, nowMs)
-  if (hasUndoneItself(view, service)) {
+  if (hasAutoRollback(view, service)) {
     // The release has failed, but the verdict waits for the end of the rollback.
     if (state === 'updating') return running
-    return { state: 'failed', cause: whyFailed(view, service, nowMs) }
+    return { state: 'failed', cause: explainFailure(view, service, nowMs) }
   }
 
   const stage = findStage(view, service, nowMs)
   if (state === 'paused' || stage === 'failed')
-    return { state: 'failed', cause: whyFailed(view, service, nowMs) }
+    return { state: 'failed', cause: explainFailure(view, service, nowMs) }
   if (stage === 'watched' && state !== 'updating' && state !== 'pending') return done
   // An earlier stage can be reached while the update still monitors its tasks.
   if (until !== 'watched' && hasReached(view, service, until, nowMs)) return done
@@ -67,16 +67,16 @@ export function judgeService(
 }
 
 /** Explains why a service has failed. Prefers the cause that its update has recorded, because the task may be gone. */
-export function whyFailed(view: View, service: Service, nowMs: number): DeploymentCause {
+export function explainFailure(view: View, service: Service, nowMs: number): DeploymentCause {
   const cause = service.updateStatus?.cause
-  if (cause === undefined) return whyDown(view, service, nowMs)
-  const hasRollbackFailed = isPaused(service) && hasUndoneItself(view, service)
+  if (cause === undefined) return explainDownReplicas(view, service, nowMs)
+  const hasRollbackFailed = isPaused(service) && hasAutoRollback(view, service)
   if (hasRollbackFailed) return { ...cause, text: `${cause.text}; its previous release fails too` }
   return cause
 }
 
 /** Explains why replicas are down: how the newest of their tasks ended, or else what the service waits for. */
-function whyDown(view: View, service: Service, nowMs: number): DeploymentCause {
+function explainDownReplicas(view: View, service: Service, nowMs: number): DeploymentCause {
   const slots = slotStates(view, slotFacts(view, service, nowMs))
   const endedTasks = slots.map(({ ended }) => ended).filter((task) => task !== undefined)
   const task = newestTask(endedTasks)
@@ -87,8 +87,8 @@ function whyDown(view: View, service: Service, nowMs: number): DeploymentCause {
 /** Whether an earlier failure keeps the service from converging, even if all its replicas run. */
 function isBlockedByFailure(view: View, service: Service): boolean {
   if (service.isStopped) return false
-  if (isPaused(service) || hasUndoneItself(view, service)) return true
-  const deployment = openDeployment(view, getStackName(service))
+  if (isPaused(service) || hasAutoRollback(view, service)) return true
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (!deployment?.attempt.isHalted) return false
   return service.waitsFor !== undefined || mustComplete(view, service)
 }
@@ -118,7 +118,7 @@ function chooseReplicaStage(view: View, service: Service): Stage {
   if (isRollback(service)) return 'serving'
   // A restart that applies an edited file is an update too.
   if (service.good !== undefined || isUpdating(service)) return 'watched'
-  const hasDeploymentFailed = openDeployment(view, getStackName(service))?.attempt.state === 'failed'
+  const hasDeploymentFailed = findOpenDeployment(view, getStackName(service))?.attempt.state === 'failed'
   if (hasDeploymentFailed && !hasProvenRelease(view, service)) return 'watched'
   return 'serving'
 }
@@ -158,12 +158,12 @@ function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVe
   // The new release may not start yet, and there is no earlier one.
   const hasNoRelease = service.waitsFor !== undefined && service.good === undefined
   if (hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))) {
-    return { state: 'failed', cause: whyDown(view, service, nowMs) }
+    return { state: 'failed', cause: explainDownReplicas(view, service, nowMs) }
   }
   return running
 }
 
 /** Whether the service's spec comes from the automatic rollback of a failed update. */
-export function hasUndoneItself(view: View, service: Service): boolean {
-  return whyUndone(view, service) !== undefined
+export function hasAutoRollback(view: View, service: Service): boolean {
+  return explainAutoRollback(view, service) !== undefined
 }

@@ -3,15 +3,15 @@ import type { Service } from '../../model/objects.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import { isActiveTask, isAssigned, isServing } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
-import { relatedServices } from '../orchestrator/dependencies/related.js'
+import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { mustComplete } from '../policy/completion.js'
 import {
-  deployedServices,
+  listDeployedServices,
   forgetResumed,
   hasChanged,
-  openDeployment,
-  rollbackTarget,
+  findOpenDeployment,
+  findLastGoodDeployment,
   type Attempted,
 } from '../policy/deployments.js'
 import { stopService } from '../policy/stop-service.js'
@@ -29,17 +29,17 @@ export function stopAgain(tx: Tx, stack: string): void {
  * starting may be migrating its data, so neither it nor its dependencies stop yet.
  */
 export function planStopAgain(view: View, stack: string): readonly Service[] {
-  const deployment = openDeployment(view, stack)
+  const deployment = findOpenDeployment(view, stack)
   if (deployment === undefined) return []
   const { resumed = [], cause } = deployment.attempt
   if (resumed.length === 0 || !hasFailedRelease(view, deployment)) return []
 
-  const services = deployedServices(view, deployment)
+  const services = listDeployedServices(view, deployment)
   const starting = services.filter((service) => {
     const { Name } = service.spec
     return Name !== cause?.serviceName && hasChanged(deployment, Name) && isStarting(view, service)
   })
-  const neededIds = [...starting, ...relatedServices(view, starting, 'dependencies')].map(({ id }) => id)
+  const neededIds = [...starting, ...listRelatedServices(view, starting, 'dependencies')].map(({ id }) => id)
   return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !neededIds.includes(id))
 }
 
@@ -50,7 +50,7 @@ function hasFailedRelease(view: View, deployment: Attempted): boolean {
   const [culprit] = view.services.by('name', cause?.serviceName.toLowerCase())
   if (state !== 'failed' || culprit === undefined || hasChanged(deployment, culprit.spec.Name)) return false
   // The culprit is unchanged. It still counts if its release comes from an earlier deployment that failed too.
-  const lastGood = rollbackTarget(view, deployment)
+  const lastGood = findLastGoodDeployment(view, deployment)
   return lastGood !== undefined && !hasNamedRelease(view, lastGood, culprit)
 }
 

@@ -7,8 +7,14 @@ import { isPaused, isUpdating } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasNamedRelease, returnsToProven } from '../orchestrator/dirty.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
-import { deployedServices, type Attempted } from '../policy/deployments.js'
-import { hasUndoneItself, judgeService, running, whyFailed, type ReleaseVerdict } from './service-verdict.js'
+import { listDeployedServices, type Attempted } from '../policy/deployments.js'
+import {
+  hasAutoRollback,
+  judgeService,
+  running,
+  explainFailure,
+  type ReleaseVerdict,
+} from './service-verdict.js'
 
 /**
  * Decides from the store whether a running deployment has worked. After `done`, the features' checks must pass too.
@@ -21,11 +27,11 @@ export function judgeDeployment(
   nowMs: number,
   until: Stage = 'watched',
 ): ReleaseVerdict {
-  const services = deployedServices(view, deployment)
+  const services = listDeployedServices(view, deployment)
   // The release has failed even if a user stops the service during its automatic rollback.
   for (const service of services) {
-    if (service.isStopped && hasUndoneItself(view, service)) {
-      return { state: 'failed', cause: whyFailed(view, service, nowMs) }
+    if (service.isStopped && hasAutoRollback(view, service)) {
+      return { state: 'failed', cause: explainFailure(view, service, nowMs) }
     }
   }
 
@@ -40,9 +46,10 @@ export function judgeDeployment(
 
   if (verdict.state === 'failed') {
     const culprit = servicesByName.get(verdict.cause.serviceName)
-    const hasRolledBack = culprit !== undefined && hasUndoneItself(view, culprit) && !isPaused(culprit)
+    const hasRolledBack = culprit !== undefined && hasAutoRollback(view, culprit) && !isPaused(culprit)
     // The verdict tells the user what runs now, so it waits for the rollbacks of the other services too.
-    if (hasRolledBack && services.some((service) => isUndoingItself(view, service, nowMs))) return running
+    if (hasRolledBack && services.some((service) => isAutoRollbackRunning(view, service, nowMs)))
+      return running
   }
   if (verdict.state === 'done') {
     const cause = findMemoryCause(view, deployment)
@@ -60,7 +67,7 @@ function judgeDeployedService(
   until: Stage,
 ): ReleaseVerdict {
   if (service.isStopped) return supersede(service.spec.Name, 'stopped')
-  const wasChangedByUser = !hasNamedRelease(view, deployment, service) && !hasUndoneItself(view, service)
+  const wasChangedByUser = !hasNamedRelease(view, deployment, service) && !hasAutoRollback(view, service)
   if (wasChangedByUser) return supersede(service.spec.Name, 'changed')
 
   // A release that has worked before needs no monitor period.
@@ -73,13 +80,13 @@ function supersede(serviceName: string, kind: 'removed' | 'stopped' | 'changed')
 }
 
 /** Whether an automatic rollback of the service is in progress. */
-function isUndoingItself(view: View, service: Service, nowMs: number): boolean {
-  return hasUndoneItself(view, service) && judgeService(view, service, nowMs).state === 'running'
+function isAutoRollbackRunning(view: View, service: Service, nowMs: number): boolean {
+  return hasAutoRollback(view, service) && judgeService(view, service, nowMs).state === 'running'
 }
 
 /** Decides whether a stack works again after a failed or superseded deployment, whichever releases it has by now. */
 export function judgeRepair(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
-  const services = deployedServices(view, deployment)
+  const services = listDeployedServices(view, deployment)
   const culprit = services.find(({ spec }) => spec.Name === deployment.attempt.cause?.serviceName)
   // Stopping the service that failed is no repair: its dependents must keep waiting.
   if (culprit?.isStopped) return running
@@ -100,7 +107,7 @@ export function pickWorst(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
 function findMemoryCause(view: View, deployment: Attempted): DeploymentCause | undefined {
   const { services, startedAtMs } = deployment.attempt
   const changedNames = new Set(services.filter(({ isChanged }) => isChanged).map(({ name }) => name))
-  const newTasks = deployedServices(view, deployment)
+  const newTasks = listDeployedServices(view, deployment)
     .flatMap(({ id }) => view.tasks.by('service', id))
     .filter((task) => createdClusterMs(task) >= startedAtMs && changedNames.has(task.serviceAnnotations.name))
 

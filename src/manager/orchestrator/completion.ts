@@ -4,7 +4,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { hasCompleted, hasDialledPorts, newestTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
-import { workingDeployments } from '../policy/deployments.js'
+import { listGoodDeployments } from '../policy/deployments.js'
 import { sameButPlacement } from '../policy/same-spec.js'
 import { hasNamedRelease } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
@@ -26,6 +26,6 @@ export function hasCompletedBefore(view: View, service: Service): boolean {
   const last = newestTask(view.tasks.by('service', service.id).filter(isOfRelease))
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
   if (!mustComplete(view, service)) return false
-  const deployments = workingDeployments(view, getStackName(service))
+  const deployments = listGoodDeployments(view, getStackName(service))
   return deployments.some((deployment) => hasNamedRelease(view, deployment, service))
 }

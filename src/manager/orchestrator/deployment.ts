@@ -34,9 +34,9 @@ export interface SpecEffect {
 }
 
 /** Predicts what the orchestrator does once the service has `spec`. An update in progress does not count. */
-export function effectOfSpec(view: View, service: Service, spec: WithName<ServiceSpec>): SpecEffect {
+export function predictSpecEffect(view: View, service: Service, spec: WithName<ServiceSpec>): SpecEffect {
   const next = { ...withoutUpdateStatus(service), spec, specVersion: service.version }
-  const slots = slotsToKeep(view, next)
+  const slots = listSlotsToKeep(view, next)
   if (isDeepStrictEqual(spec, service.spec)) return { replaced: 0, kept: slots.length }
   if (isJob(spec)) {
     // Every change runs a job again, unless it has a schedule.
@@ -54,7 +54,7 @@ export function effectOfSpec(view: View, service: Service, spec: WithName<Servic
 export function planRetry(view: View, service: Service): readonly Task[] {
   if (service.cron !== undefined || service.isComplete) return []
   const tasks: Task[] = []
-  for (const slot of slotsToKeep(view, service)) {
+  for (const slot of listSlotsToKeep(view, service)) {
     const [task] = slot.filling
     // A rollout is replacing the task, or is about to.
     if (task === undefined || slot.filling.length > 1) continue
@@ -97,7 +97,7 @@ function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
 type FilledSlot = RolloutSlot & { readonly filling: readonly Task[] }
 
 /** Returns the filled slots that the orchestrator neither removes nor skips. */
-function slotsToKeep(view: View, service: Service): readonly FilledSlot[] {
+function listSlotsToKeep(view: View, service: Service): readonly FilledSlot[] {
   if (getServiceMode(service.spec) === 'replicated') {
     const tasks = view.tasks.by('service', service.id)
     const { slots } = divideSlots(service, groupBySlot(tasks), replicatedView(view, service, tasks))
@@ -166,7 +166,7 @@ function predictEffect(view: View, context: SlotContext): RolloutEffect {
   const restarted: Task[] = []
   let existing = 0
   let remaining = 0
-  for (const slot of slotsToKeep(view, service)) {
+  for (const slot of listSlotsToKeep(view, service)) {
     const { slotId, filling } = slot
     if ('nodeId' in slotId && !hasSlotOnNode(service, nodeOf(slotId.nodeId))) continue
     existing++

@@ -8,7 +8,7 @@ import { isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isMidUpdate, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
-import { openDeployment, withNames, workingDeployments } from '../policy/deployments.js'
+import { findOpenDeployment, normalizeSpec, listGoodDeployments } from '../policy/deployments.js'
 import { sameValue } from '../policy/equal.js'
 import { sameButPlacement, sameEndpoint } from '../policy/same-spec.js'
 
@@ -73,19 +73,19 @@ export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
 /** Whether the service still has the spec that the deployment gave it, apart from scaling and `--force`. */
 export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
   const named = services.find(({ Name }) => Name === spec.Name)
-  return named !== undefined && sameRelease(named, withNames(view, spec))
+  return named !== undefined && sameRelease(named, normalizeSpec(view, spec))
 }
 
 /** Whether the service's release belongs to a deployment that has worked. */
 export function hasProvenRelease(view: View, service: Service): boolean {
-  return workingDeployments(view, getStackName(service)).some((deployment) =>
+  return listGoodDeployments(view, getStackName(service)).some((deployment) =>
     hasNamedRelease(view, deployment, service),
   )
 }
 
 /** Whether the service is rolling back, during a deployment, to a release that has worked. That needs no monitor period. */
 export function returnsToProven(view: View, service: Service): boolean {
-  const attempt = openDeployment(view, getStackName(service))?.attempt
+  const attempt = findOpenDeployment(view, getStackName(service))?.attempt
   if (attempt === undefined) return false
   const isStackRollingBack = attempt.isRollback === true && attempt.state === 'running'
   if (!isRollback(service) && !isStackRollingBack) return false

@@ -1,4 +1,4 @@
-export { effectOfSpec, planRetry } from './deployment.js'
+export { predictSpecEffect, planRetry } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
 export {
   isSettled,

@@ -43,11 +43,12 @@ export function mayChangeEligibility(before: Node | undefined, after: Node | und
     isLostNode(before) !== isLostNode(after) ||
     (before.status.state === 'disconnected' && after.status.state !== 'disconnected') ||
     before.status.addr !== after.status.addr ||
-    (before.description !== after.description && !sameValue(constrained(before), constrained(after)))
+    (before.description !== after.description &&
+      !sameValue(getConstrainedFields(before), getConstrainedFields(after)))
   )
 }
 
 /** Returns the fields of a node's description that placement constraints can refer to. */
-function constrained({ description }: Node): readonly unknown[] {
+function getConstrainedFields({ description }: Node): readonly unknown[] {
   return [description?.Hostname, description?.Platform, description?.Engine?.Labels]
 }

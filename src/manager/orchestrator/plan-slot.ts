@@ -24,7 +24,7 @@ import { isInvalidNode, hasSlotOnNode, meetsConstraints } from './node.js'
 import {
   isFailure,
   isFinal,
-  movedRestart,
+  inheritRestartState,
   nextRestart,
   shouldRestart,
   withExcusedAttempts,
@@ -127,7 +127,7 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
   // A drain or an enforcer has stopped it, or its restart policy has given up.
   if (!isLive(current)) {
     if (staysDown(service, current)) return []
-    return [create({ ...nextTask, ...movedRestart(release, current) })]
+    return [create({ ...nextTask, ...inheritRestartState(release, current) })]
   }
 
   // The task has taken the slot from an earlier release, but its process has not started.
@@ -292,7 +292,7 @@ function replace(
   if (!endedByItself(task)) {
     // A task that was only prepared has never run, so it is replaced even with the restart condition `none`.
     if (isFinal(task) && task.desiredState !== TaskState.Ready) return [stop(task)]
-    return [stop(task), create({ ...next, ...movedRestart(origin.release, task) })]
+    return [stop(task), create({ ...next, ...inheritRestartState(origin.release, task) })]
   }
 
   // Even a healthy task can crash because another service is still starting, for example when its connection times out.

@@ -202,7 +202,7 @@ export function isUnstable(task: Task, nowMs: number): boolean {
  * Returns the restart state for a task that replaces one that did not exit by itself, such as a task moved to another
  * node. The new task inherits the restart counters and any remaining delay.
  */
-export function movedRestart(
+export function inheritRestartState(
   service: Pick<Service, 'specVersion'>,
   task: Task,
 ): Pick<Task, 'restart' | 'notBeforeMs'> {

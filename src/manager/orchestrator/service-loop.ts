@@ -27,7 +27,7 @@ import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { SlotId } from './task.js'
 import { mayStopAnother } from './update/budget.js'
-import { canaries } from './update/canary.js'
+import { listCanaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { countFailedSlot, isOnTrial } from './update/failure.js'
 import { storeVersionOnData } from './update/good-release.js'
@@ -367,7 +367,7 @@ class ServiceLoop implements Loop {
     }
     const view: RolloutView = {
       ...this.#buildView(tx, service),
-      hasCanary: canaries(tx, service).length > 0,
+      hasCanary: listCanaries(tx, service).length > 0,
       isProven: returnsToProven(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),
     }

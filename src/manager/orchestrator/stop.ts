@@ -4,12 +4,12 @@ import { isActiveTask, isDead, isLive, runsOnlyOnce } from '../../model/tasks/ta
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Tx, View } from '../../store/store.js'
 import type { PlanStep } from './steps.js'
-import { relatedServices } from './dependencies/related.js'
+import { listRelatedServices } from './dependencies/related.js'
 import { hasYetToEnd } from './status/service-state.js'
 
 /** Whether a service must run on, because one that depends on it is still shutting down. */
 export function awaitsDependents(view: View, service: Service): boolean {
-  const dependents = relatedServices(view, [service], 'dependents')
+  const dependents = listRelatedServices(view, [service], 'dependents')
   // A service that is left over from an earlier deployment can form a cycle, whose members would wait forever.
   if (dependents.includes(service)) return false
   return dependents.some((dependent) => dependent.isStopped && hasYetToEnd(view, dependent))

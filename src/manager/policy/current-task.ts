@@ -51,7 +51,7 @@ export function wouldRevert(service: Service, current: Task): boolean {
 }
 
 /** Returns the release of the task that would follow this one, or undefined if it has no service. */
-export function releaseAfter(view: View, task: Task): Release | undefined {
+export function findSuccessorRelease(view: View, task: Task): Release | undefined {
   const service = view.services.get(task.serviceId)
   return service && releaseOfSlot(service, findCurrentTask(view.tasks.by('slot', slotKey(task))))
 }

@@ -44,7 +44,7 @@ export function storeVerdict(
 }
 
 /** Returns a stack's last deployment, unless it is done or the stack has been repaired since. */
-export function openDeployment(
+export function findOpenDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): Attempted | undefined {
@@ -55,7 +55,7 @@ export function openDeployment(
 }
 
 /** Returns the deployment of a stack that has no verdict yet. While the next one is stored, it may not be the last. */
-export function runningDeployment(
+export function findRunningDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): Attempted | undefined {
@@ -65,7 +65,7 @@ export function runningDeployment(
 }
 
 /** Returns the deployments of a stack that have worked, oldest first. */
-export function workingDeployments(
+export function listGoodDeployments(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): readonly Deployment[] {
@@ -77,7 +77,7 @@ export function workingDeployments(
 }
 
 /** Returns the last deployment that worked before this one, if any. */
-export function rollbackTarget(
+export function findLastGoodDeployment(
   view: Pick<View, 'deployments'>,
   { id, stack, attempt }: Attempted,
 ): Deployment | undefined {
@@ -88,7 +88,7 @@ export function rollbackTarget(
 
 /** Takes a service off `Attempt.resumed`, so that the failure of its stack's deployment no longer stops it. */
 export function forgetResumed(tx: Tx, service: Service): void {
-  const deployment = openDeployment(tx, getStackName(service))
+  const deployment = findOpenDeployment(tx, getStackName(service))
   if (!deployment?.attempt.resumed?.includes(service.spec.Name)) return
   const resumed = deployment.attempt.resumed.filter((name) => name !== service.spec.Name)
   tx.update('deployments', deployment.id, { attempt: { ...deployment.attempt, resumed } })
@@ -100,7 +100,7 @@ export function hasChanged({ attempt }: Deployment, serviceName: string): boolea
 }
 
 /** Returns the services of a deployment that still exist. */
-export function deployedServices(view: View, { stack, attempt }: Attempted): readonly Service[] {
+export function listDeployedServices(view: View, { stack, attempt }: Attempted): readonly Service[] {
   const names = new Set(attempt.services.map(({ name }) => name))
   return view.services.by('stack', stack).filter(({ spec }) => names.has(spec.Name))
 }
@@ -109,7 +109,7 @@ export function deployedServices(view: View, { stack, attempt }: Attempted): rea
  * Normalizes a spec for comparison. Resets `ForceUpdate`, and replaces network IDs with names, because a re-created
  * network gets a new ID.
  */
-export function withNames(view: View, spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
+export function normalizeSpec(view: View, spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
   const { TaskTemplate: task = {} } = spec
   const named = (task.Networks ?? []).map((network) => ({
     ...network,

@@ -14,7 +14,7 @@ import type { Tx, View } from '../../store/store.js'
  * Returns the specs from which the service may still create tasks, newest first. An earlier release drops out as soon as
  * no slot runs it: Docker's CLI may report success at that point, and scripts then remove the old secrets.
  */
-export function specsInUse(view: View, service: Service): readonly Service['spec'][] {
+export function listSpecsInUse(view: View, service: Service): readonly Service['spec'][] {
   const specs = [service.spec]
   for (const release of earlierReleases(service)) {
     if (isReleaseInUse(view, service, release)) specs.push(release.spec)
@@ -45,11 +45,11 @@ export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean
 /** Returns the services that need a network, secret or config for their next tasks. */
 export function servicesNeeding(view: View, kind: keyof typeof referencesOf, id: string): readonly Service[] {
   const uses = (spec: ServiceSpec) => referencesOf[kind](spec).includes(id)
-  return view.services.by(kind, id).filter((service) => specsInUse(view, service).some(uses))
+  return view.services.by(kind, id).filter((service) => listSpecsInUse(view, service).some(uses))
 }
 
 /** Returns the ports that stay open during an update, although only earlier releases publish them. */
-export function keptPorts(view: View, service: Service): readonly PortConfig[] {
+export function listKeptPorts(view: View, service: Service): readonly PortConfig[] {
   const { endpoint, earlierEndpoints } = service
   if (earlierEndpoints === undefined) return []
   const earlierPorts = earlierEndpoints.flatMap(({ ports }) => ports)

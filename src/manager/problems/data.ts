@@ -82,7 +82,7 @@ export function droppedDataProblems(view: View, services: readonly Service[]): r
               text: 'Mount it as before.',
               ...(hadIt && { command: argv('docker service rollback --detach', name) }),
             },
-            forget(view, copy),
+            suggestForget(view, copy),
           ],
           services: [name],
         }
@@ -153,7 +153,7 @@ export function newerDataProblems(view: View): readonly Problem[] {
           text: `Switch to the newer files. What was written since the restore stays behind on ${nodeArgument(view, older)}.`,
           command: useCommand(view, older, nodeArgument(view, copy)),
         })),
-        forget(view, copy),
+        suggestForget(view, copy),
       ],
       services: [...new Set(used.flatMap(({ users }) => users.map(parseServiceName)))],
     }
@@ -251,7 +251,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       ),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      remedies: [...keep, ...suggestRestore(view, copy).map(toRemedy), forget(view, copy)],
+      remedies: [...keep, ...suggestRestore(view, copy).map(toRemedy), suggestForget(view, copy)],
       services: [name],
       ...blameDownNode(view, [copy.nodeId]),
     }
@@ -262,11 +262,11 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
 function describeLoss(view: View, copy: Copy): { readonly fate: string; readonly keep: readonly Remedy[] } {
   const state = view.nodes.get(copy.nodeId)?.status.state
   const node = nodeArgument(view, copy)
-  if (state === undefined) return { fate: 'was removed from the swarm', keep: [rejoin(view, copy)] }
+  if (state === undefined) return { fate: 'was removed from the swarm', keep: [suggestRejoin(view, copy)] }
   if (state === 'down') return { fate: 'is down', keep: [{ text: `Bring ${node} back.` }] }
   return {
     fate: 'no longer has these files',
-    keep: [{ text: `Put the right data back on ${node}.` }, accept(view, copy)],
+    keep: [{ text: `Put the right data back on ${node}.` }, suggestAccept(view, copy)],
   }
 }
 
@@ -323,14 +323,14 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
       },
     ]
   if (expected !== undefined && expected.marker === undefined)
-    return [accept(view, copy), { text: `To start empty, move these files away on ${node}.` }]
+    return [suggestAccept(view, copy), { text: `To start empty, move these files away on ${node}.` }]
   return [
     {
       text: `Put the right data back on ${node}. The task starts as soon as it finds a file, so stop the service while you copy.`,
     },
     ...suggestRestore(view, copy).map(toRemedy),
-    accept(view, copy),
-    forget(view, copy),
+    suggestAccept(view, copy),
+    suggestForget(view, copy),
   ]
 }
 
@@ -389,7 +389,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
 }
 
 /** Returns the remedy that gets back the data of a removed node. */
-function rejoin(view: View, copy: Copy): Remedy {
+function suggestRejoin(view: View, copy: Copy): Remedy {
   const namesake = readyNodeWithHostname(view, copy)
   if (namesake === undefined) return { text: `Join the host ${nodeArgument(view, copy)} to the swarm again.` }
   const node = nodeArgument(view, namesake)
@@ -399,7 +399,7 @@ function rejoin(view: View, copy: Copy): Remedy {
   }
 }
 
-function accept(view: View, copy: Copy): Remedy {
+function suggestAccept(view: View, copy: Copy): Remedy {
   const node = nodeArgument(view, copy)
   return {
     text: `Accept the files that ${node} has now, for example after you have restored a backup.`,
@@ -407,7 +407,7 @@ function accept(view: View, copy: Copy): Remedy {
   }
 }
 
-function forget(view: View, copy: Copy): Remedy {
+function suggestForget(view: View, copy: Copy): Remedy {
   return {
     text: 'If you do not need that data, let Skep forget it. This deletes no files.',
     command: argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) }),

@@ -15,8 +15,13 @@ import { listDroppedData, listReturningMounts, stackChange } from '../data/check
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import { serviceState } from '../orchestrator/index.js'
-import { whyUndone } from '../orchestrator/status/service-state.js'
-import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
+import { explainAutoRollback } from '../orchestrator/status/service-state.js'
+import {
+  listDeployedServices,
+  findOpenDeployment,
+  findLastGoodDeployment,
+  type Attempted,
+} from '../policy/deployments.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
 import { listAccessRules } from '../../model/services/sites.js'
 
@@ -30,7 +35,7 @@ export function withDeployment(
   deployment: Attempted,
   problems: readonly Problem[],
 ): readonly Problem[] {
-  const services = deployedServices(facts.view, deployment).filter(({ isStopped }) => !isStopped)
+  const services = listDeployedServices(facts.view, deployment).filter(({ isStopped }) => !isStopped)
   if (services.length === 0) return problems
   const { state, cause } = deployment.attempt
   if (state === 'running' || cause === undefined) return withRunningDeployment(deployment, services, problems)
@@ -179,7 +184,7 @@ const usualDeploymentMs = 600_000
 export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [name] }: Problem): boolean {
   if (kind !== 'service') return !getTraits(kind).needsAction
   return view.services.by('name', name?.toLowerCase()).some((service) => {
-    const attempt = openDeployment(view, getStackName(service))?.attempt
+    const attempt = findOpenDeployment(view, getStackName(service))?.attempt
     if (attempt?.state !== 'running' || nowMs - attempt.startedAtMs >= usualDeploymentMs) return false
     return service.waitsFor !== undefined || serviceState(view, service, nowMs).state === 'updating'
   })
@@ -191,7 +196,7 @@ function judgeReturn(
   service: Service | undefined,
 ): 'none' | 'works' | 'fails' {
   if (service?.updateStatus?.previousFails) return 'fails'
-  if (service === undefined || whyUndone(view, service) === undefined) return 'none'
+  if (service === undefined || explainAutoRollback(view, service) === undefined) return 'none'
   const { state } = serviceState(view, service, nowMs)
   return state === 'paused' || state === 'failing' || state === 'exited' ? 'fails' : 'works'
 }
@@ -207,8 +212,8 @@ function matchesDeployment(view: View, deployment: Deployment): boolean {
 
 /** Says in one sentence what harm a rollback of the stack may do. Skep's own rollbacks avoid the same. */
 function findRollbackRisk(view: View, deployment: Attempted): string | undefined {
-  const { services: oldSpecs = [] } = rollbackTarget(view, deployment) ?? {}
-  for (const service of deployedServices(view, deployment)) {
+  const { services: oldSpecs = [] } = findLastGoodDeployment(view, deployment) ?? {}
+  for (const service of listDeployedServices(view, deployment)) {
     const old = oldSpecs.find(({ Name }) => Name === service.spec.Name)
     if (old === undefined) continue
     if (findChangedFiles(view, service, old) !== undefined)
@@ -235,7 +240,7 @@ function suggestRollback(
   risk: string | undefined,
 ): readonly Remedy[] {
   const { stack, attempt } = deployment
-  const good = rollbackTarget(view, deployment)
+  const good = findLastGoodDeployment(view, deployment)
   if (good === undefined || matchesDeployment(view, good)) return []
   // The command must name each volume that the old specs no longer mount.
   const dropped = listDroppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
@@ -270,7 +275,7 @@ function isOnlyHeld({ view, nowMs }: ProblemFacts, service: Service): boolean {
 
 /** Whether the service has run a release that the last good deployment did not have. */
 export function runsNewRelease(view: View, deployment: Attempted, service: Service): boolean {
-  const good = rollbackTarget(view, deployment)
+  const good = findLastGoodDeployment(view, deployment)
   if (good === undefined || service.waitsFor !== undefined || hasNamedRelease(view, good, service))
     return false
   return view.tasks

@@ -4,8 +4,8 @@ import type { Service } from '../../model/objects.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
-import { relatedServices } from '../orchestrator/dependencies/related.js'
-import { openDeployment, type Attempted } from '../policy/deployments.js'
+import { listRelatedServices } from '../orchestrator/dependencies/related.js'
+import { findOpenDeployment, type Attempted } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
 import {
   droppedDataProblems,
@@ -153,7 +153,7 @@ function selectObjects(view: View, scope: ProblemScope) {
   const services = new Set(inScope)
   const deployments: Attempted[] = []
   for (const stack of new Set(inScope.map(getStackName))) {
-    const deployment = openDeployment(view, stack)
+    const deployment = findOpenDeployment(view, stack)
     if (deployment === undefined) continue
     deployments.push(deployment)
     // A deployment's problem depends on those of its whole stack, and must be the same in every scope.
@@ -166,7 +166,9 @@ function selectObjects(view: View, scope: ProblemScope) {
 function sortCausesFirst(view: View, problems: readonly Problem[]): readonly Problem[] {
   const ranked = problems.map((problem) => {
     const [service] = view.services.by('name', problem.services[0]?.toLowerCase())
-    const dependencies = service?.dependsOn?.length ? relatedServices(view, [service], 'dependencies') : []
+    const dependencies = service?.dependsOn?.length
+      ? listRelatedServices(view, [service], 'dependencies')
+      : []
     return { problem, rank: problemKinds.indexOf(problem.kind), depth: dependencies.length }
   })
   ranked.sort((a, b) => a.rank - b.rank || a.depth - b.depth || (a.problem.text < b.problem.text ? -1 : 1))

@@ -34,7 +34,7 @@ export function hasChoice(nodes: NodeSet, requirements: Requirements): boolean {
  * Returns the demands that are harder to place than `demand`, the hardest first. A demand is harder if fewer nodes suit
  * it, and then if it reserves more.
  */
-export function harderThan(
+export function listHarderDemands(
   demand: Demand,
   others: readonly Demand[],
   classes: NodeClasses,

@@ -8,7 +8,7 @@ import { isGlobal } from '../../model/services/service-mode.js'
 import { isDesired, isRunning, runsAsDesired, newestTask } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { waitText } from '../data/waits.js'
-import { releaseAfter } from '../policy/current-task.js'
+import { findSuccessorRelease } from '../policy/current-task.js'
 import { listOtherSlotTasks } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { findDataLocations, locationText, listMissingVolumes, listRequiredCopies } from '../data/locations.js'
@@ -109,7 +109,7 @@ export async function listNodeObstacles(
  * task, but the new placement decides where it could move.
  */
 function withCurrentPlacement(view: View, task: Task): Task {
-  const template = releaseAfter(view, task)?.spec.TaskTemplate
+  const template = findSuccessorRelease(view, task)?.spec.TaskTemplate
   if (template === undefined || !isRunning(task)) return task
   return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }

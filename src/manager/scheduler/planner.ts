@@ -29,7 +29,7 @@ import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
 import { getRequirements, type Requirements } from './requirements.js'
-import { harderThan, hasChoice, takesResources, type Demand } from './demands.js'
+import { listHarderDemands, hasChoice, takesResources, type Demand } from './demands.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { listClusterMounts } from './volume-set.js'
 
@@ -529,7 +529,7 @@ export class Planner {
    */
   #placeAll(tasks: readonly Task[], requirements: Requirements, nowMs: number, plan: () => GroupPlan) {
     if (!tasks.some(takesResources) || !hasChoice(this.nodes, requirements)) return plan().place(tasks)
-    const harder = harderThan({ tasks, requirements }, this.#listOtherDemands(tasks), this.#classes)
+    const harder = listHarderDemands({ tasks, requirements }, this.#listOtherDemands(tasks), this.#classes)
     if (harder.length === 0) return plan().place(tasks)
     const placed = this.nodes.reservingCapacity(
       () => harder.flatMap((demand) => this.#placeTentatively(demand, nowMs)),

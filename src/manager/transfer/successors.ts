@@ -14,7 +14,7 @@ import { preflightCall } from '../../wire/calls/preflight-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { isDataMount } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
-import { releaseAfter } from '../policy/current-task.js'
+import { findSuccessorRelease } from '../policy/current-task.js'
 
 // Before a move, restore or backup stops a task, this checks that its successor can start (see `policy/successors.ts`).
 // The successor cannot exist yet, because the engine would create and fill its volumes. So its node runs the same
@@ -48,7 +48,7 @@ export async function prepareSuccessors(
   signal: AbortSignal,
 ): Promise<void> {
   const checked = new Set<string>()
-  const getKey = (task: Task) => `${task.serviceId} ${releaseAfter(view, task)?.specVersion}`
+  const getKey = (task: Task) => `${task.serviceId} ${findSuccessorRelease(view, task)?.specVersion}`
   // A pull takes time. Meanwhile, a service or the node may change, so this ends only when no check is due.
   for (;;) {
     for (const task of tasks()) {
@@ -62,7 +62,7 @@ export async function prepareSuccessors(
     if (due.length === 0) return
     for (const [key, [task]] of due) {
       checked.add(key)
-      const release = task && releaseAfter(view, task)
+      const release = task && findSuccessorRelease(view, task)
       if (task === undefined || release === undefined) continue
       const successor = { ...buildPreflightTask(view, release, task, restoredPaths), id: newId(env), nodeId }
       await getCallee(nodeId)
@@ -82,7 +82,7 @@ function findKnownObstacles(view: View, task: Task, nodeId: string): readonly st
   const isOutdated =
     service !== undefined &&
     isPaused(service) &&
-    releaseAfter(view, task) === service &&
+    findSuccessorRelease(view, task) === service &&
     task.specVersion !== service.specVersion
   const obstacles: string[] = []
   if (availability !== 'active') obstacles.push(`its node's availability is ${availability}`)

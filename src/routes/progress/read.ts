@@ -4,18 +4,18 @@ import type { Env } from '../../env/env.js'
 import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 import { restartedWith } from '../../manager/control/services/operate.js'
-import { hasUndoneItself, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
+import { hasAutoRollback, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
 import { listIncidents } from '../../manager/deployments/incidents.js'
 import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js'
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
 import {
-  deployedServices,
+  listDeployedServices,
   listDeployments,
   findAttempt,
-  openDeployment,
-  rollbackTarget,
+  findOpenDeployment,
+  findLastGoodDeployment,
   type Attempted,
 } from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
@@ -43,8 +43,8 @@ export function readDeployment(env: Env, manager: CallerManager, id: string): De
   const { view } = manager
   const { reached: _reached, stack, ...deployment } = readDeploymentProgress(env, manager, id)
   if (stack === undefined) return deployment
-  const open = openDeployment(view, deployment.stackName)
-  const good = open?.attempt.state === 'failed' ? rollbackTarget(view, open) : undefined
+  const open = findOpenDeployment(view, deployment.stackName)
+  const good = open?.attempt.state === 'failed' ? findLastGoodDeployment(view, open) : undefined
   return { ...deployment, ...(good && { rollbackTo: getDeploymentId(good) }), services: stack.services }
 }
 
@@ -89,7 +89,7 @@ function stackAfter(
   const { view } = manager
   const { stack, attempt } = deployment
   const state = attempt.isRepaired ? 'done' : attempt.state
-  const deployed = deployedServices(view, deployment)
+  const deployed = listDeployedServices(view, deployment)
   const verdict = { state, startedAtMs: attempt.startedAtMs }
   const progress = buildProgressReport(
     env,
@@ -105,7 +105,7 @@ function stackAfter(
     ...(progress.outcome === 'converged' &&
       attempt.pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),
     ...(state === 'failed' && {
-      returned: listed((service) => hasUndoneItself(view, service) && !isPaused(service)),
+      returned: listed((service) => hasAutoRollback(view, service) && !isPaused(service)),
       released: listed((service) => runsNewRelease(view, deployment, service)),
     }),
     incidents: listIncidents(view, deployment),
@@ -118,7 +118,7 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   const services = findStack(view, name)
   if (anyRelease)
     return { ...summariseStack(manager, name), ...progressOfReplicas(env, manager, name, services) }
-  const { attempt } = openDeployment(view, name) ?? {}
+  const { attempt } = findOpenDeployment(view, name) ?? {}
   const holdsBack =
     attempt?.isHalted && services.some((service) => service.waitsFor !== undefined && !service.isStopped)
   // The culprit comes first, because its failure pauses the other services.

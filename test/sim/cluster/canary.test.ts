@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { canaries } from '../../../src/manager/orchestrator/update/canary.js'
+import { listCanaries } from '../../../src/manager/orchestrator/update/canary.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { ServiceSpec, UpdateConfig } from '../../../src/model/spec/index.js'
@@ -87,7 +87,7 @@ class Shop {
     await pause(cluster.world, 5000)
     this.failed = 0
     await this.change(this.#spec(image, config))
-    const tried = () => (this.#state ? canaries(this.#state.view, this.#state.service) : [])
+    const tried = () => (this.#state ? listCanaries(this.#state.view, this.#state.service) : [])
     assert.ok(await cluster.until(30_000, () => tried().length > 0, 50))
     await pause(cluster.world, cluster.world.chance.between(100, 400))
     assert.equal(tried().length, 1)

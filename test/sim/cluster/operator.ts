@@ -4,7 +4,7 @@ import type { Manager } from '../../../src/manager/manager.js'
 import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import type { Cluster as ClusterObject } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/index.js'
-import { openDeployment } from '../../../src/manager/policy/deployments.js'
+import { findOpenDeployment } from '../../../src/manager/policy/deployments.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
@@ -98,7 +98,7 @@ export class Operator {
   /** A failed deployment holds its waiting services back, even after the cause is gone. So the user deploys again. */
   async repairFailedRelease(): Promise<void> {
     const view = this.#cluster.leader?.manager?.view
-    if (view && openDeployment(view, 'web')?.attempt.isHalted) await this.deployWeb()
+    if (view && findOpenDeployment(view, 'web')?.attempt.isHalted) await this.deployWeb()
   }
 
   deployDatabase(): Promise<unknown> {

@@ -1,5 +1,5 @@
 import { memoize } from '../../../env/memoize.js'
-import { specsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { userName, usersInSecret } from '../../../manager/policy/password-secret.js'
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
@@ -34,7 +34,7 @@ function labelsWith(rule: AccessRule, view: View, service: Service): ReadonlyMap
   const hasRule = (labels: Labels) => listAccessRules(labels).includes(rule)
   let all = [...new Set([service.spec.Labels, ...ofTasks])].filter(hasRule)
   if (all.length === 0)
-    all = specsInUse(view, service)
+    all = listSpecsInUse(view, service)
       .map(({ Labels }) => Labels)
       .filter(hasRule)
   return new Map(all.map((labels) => [hashAccessRule(rule, labels), labels]))

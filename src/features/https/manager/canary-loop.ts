@@ -2,7 +2,7 @@ import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { isTaskDirty } from '../../../manager/orchestrator/dirty.js'
 import { isDrained } from '../../../manager/orchestrator/slot.js'
 import { updateRules } from '../../../manager/orchestrator/spec.js'
-import { applyVerdict, canaries } from '../../../manager/orchestrator/update/canary.js'
+import { applyVerdict, listCanaries } from '../../../manager/orchestrator/update/canary.js'
 import { readLabel } from '../../../model/labels/index.js'
 import type { Node, Service } from '../../../model/objects.js'
 import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
@@ -96,7 +96,7 @@ function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
   const proven = old.filter((task) => !isTaskDirty(previous, task, getNode(task.nodeId)))
   return {
     nowMs,
-    canaries: canaries(view, service),
+    canaries: listCanaries(view, service),
     controls: proven.length > 0 ? proven : old,
     weights: unevenWeights(serving),
     holdsUpDrain: serving.some((task) => isDrained(task, getNode)),

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { specsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
@@ -55,7 +55,7 @@ export function proxyNodes(view: View): readonly Node[] {
  * them.
  */
 function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
-  const [current = [], ...earlier] = specsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
+  const [current = [], ...earlier] = listSpecsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
   const inherited: UrlPrefix[] = []
   for (const prefix of earlier.flat()) {
     if (inherited.some((other) => isSamePrefix(other, prefix))) continue
@@ -71,7 +71,7 @@ function claimsPrefix(site: Service, prefix: UrlPrefix): boolean {
 
 /** Lists the host names of a site for which the leader orders certificates. */
 export function orderedHosts(view: View, service: Service): readonly string[] {
-  return specsInUse(view, service)
+  return listSpecsInUse(view, service)
     .filter(({ Labels }) => parseTls(Labels).mode === 'auto')
     .flatMap(({ Labels }) => sitePrefixes(Labels))
     .map(({ host }) => host)

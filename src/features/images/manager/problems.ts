@@ -3,7 +3,7 @@ import { getHostname, type LocalImage, type Node, type Service } from '../../../
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { specsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import {
   describeTransfer,
   isDrained,
@@ -18,7 +18,7 @@ import { problemId, type Problem, type Warning } from '../../../manager/problems
 
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
-  const spec = specsInUse(view, service).find((spec) => {
+  const spec = listSpecsInUse(view, service).find((spec) => {
     const needed = getLocalDigest(spec)
     return needed !== undefined && !isAvailable(view, needed)
   })
@@ -69,7 +69,7 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
   const { spec, previousSpec } = service
   const { Name: name } = spec
   const [digest, previous] = [getLocalDigest(spec), getLocalDigest(previousSpec)]
-  const risks = specsInUse(view, service).flatMap((used) => {
+  const risks = listSpecsInUse(view, service).flatMap((used) => {
     const image = view.localImages.get(getLocalDigest(used))
     const risk = image && describeRisk(view, image)
     return risk === undefined ? [] : `the image ${getImageName(used)} of ${name} ${risk}`

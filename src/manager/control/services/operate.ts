@@ -15,14 +15,14 @@ import { getSlotId } from '../../orchestrator/slot.js'
 import { isPausedNode } from '../../orchestrator/update/slot-update.js'
 import { mustComplete } from '../../policy/completion.js'
 import { forgetResumed } from '../../policy/deployments.js'
-import { releaseAfter } from '../../policy/current-task.js'
+import { findSuccessorRelease } from '../../policy/current-task.js'
 import { stopService } from '../../policy/stop-service.js'
 import type { ControlContext } from '../context.js'
 import type { Preview, ServiceAction, WriteArgs } from '../interface.js'
 import { findService, findStack } from '../lookup.js'
 import { scheduleJob } from './cron.js'
 import { mayWaitForever } from '../../orchestrator/dependencies/dependency-loop.js'
-import { relatedServices } from '../../orchestrator/dependencies/related.js'
+import { listRelatedServices } from '../../orchestrator/dependencies/related.js'
 import { changeOrPreview } from '../dry-run.js'
 
 export function operateStack(
@@ -56,7 +56,12 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
     for (const service of services) if (!service.isStopped) stopService(tx, service)
   },
   start(tx, services) {
-    const dependencies = relatedServices(tx, services, 'dependencies', (dependency) => dependency.required)
+    const dependencies = listRelatedServices(
+      tx,
+      services,
+      'dependencies',
+      (dependency) => dependency.required,
+    )
     const needed = distinct([...services, ...dependencies])
     const stopped = needed.filter(({ isStopped }) => isStopped)
     for (const service of stopped) {
@@ -84,7 +89,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
 
 /** Returns the services that get new tasks when these restart: they themselves, and their dependents with `restart`. */
 export function restartedWith(view: View, services: readonly Service[]): readonly Service[] {
-  const dependents = relatedServices(view, services, 'dependents', (dependency) => dependency.restart)
+  const dependents = listRelatedServices(view, services, 'dependents', (dependency) => dependency.restart)
   return distinct([...services, ...dependents]).filter(
     (service) => !service.isStopped && !mustComplete(view, service),
   )
@@ -97,7 +102,7 @@ export function restartedWith(view: View, services: readonly Service[]): readonl
 function mustReachFiles(view: View, service: Service): void {
   const tasks = view.tasks.by('service', service.id)
   const owner = findLastOwner(tasks)
-  const { spec } = (owner && releaseAfter(view, owner)) ?? service
+  const { spec } = (owner && findSuccessorRelease(view, owner)) ?? service
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // A service with named data follows that data instead, also after a move or a failover.
   if (dataTargets(spec).length > 0) return

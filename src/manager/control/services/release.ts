@@ -16,9 +16,9 @@ import {
   hasFaultPassed,
   findSlotReleases,
   isUnfinished,
-  lastGoodRelease,
+  findLastGoodRelease,
 } from '../../orchestrator/update/good-release.js'
-import { hasChanged, runningDeployment } from '../../policy/deployments.js'
+import { hasChanged, findRunningDeployment } from '../../policy/deployments.js'
 import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isUnstable } from '../../orchestrator/restart-policy.js'
@@ -30,7 +30,7 @@ type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: 
 export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
   // The tasks that stay on their nodes have yet to prove their release, so its update goes on.
   if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, next.spec))
-    return switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
+    return switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   if (sameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
     return amendUnfinishedRelease(tx, service, next)
   return beginUpdate(tx, service, next)
@@ -38,7 +38,7 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
 
 function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = service
-  const good = lastGoodRelease(tx, service, tx.clusterMs, true)
+  const good = findLastGoodRelease(tx, service, tx.clusterMs, true)
   const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
   // If this update fails, it must not bring back the release that a user is rolling back.
   if (!sameRelease(next.spec, service.spec) && isReturning(tx, service))
@@ -56,7 +56,7 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
  */
 function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<Service> {
   const { spec } = next
-  const good = lastGoodRelease(tx, service, tx.clusterMs)
+  const good = findLastGoodRelease(tx, service, tx.clusterMs)
   const resumes = shouldResume(tx, service, spec)
   let patch: Patch<Service> = {
     spec,
@@ -106,7 +106,7 @@ function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean 
 /** Whether the service, or its stack, is on its way back to an earlier release. */
 function isReturning(tx: Tx, service: Service): boolean {
   if (!isUpdating(service)) return false
-  return isRollback(service) || runningDeployment(tx, getStackName(service))?.attempt.isRollback === true
+  return isRollback(service) || findRunningDeployment(tx, getStackName(service))?.attempt.isRollback === true
 }
 
 /**
@@ -145,7 +145,7 @@ function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Servic
  */
 function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
   const { spec } = service
-  const deployment = runningDeployment(tx, getStackName(service))
+  const deployment = findRunningDeployment(tx, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, spec.Name)) return false
   const { cause } = deployment.attempt
   return sameRelease(next, spec) || (cause?.kind === 'site' && cause.serviceName === spec.Name)
@@ -153,7 +153,7 @@ function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
 
 /** Returns the changes for a rollback that a user has asked for. As in Docker, a second one undoes it. */
 export function rollBackTo(tx: Tx, service: Service, next: Written, message: string): Patch<Service> {
-  let patch = switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
+  let patch = switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   // A second rollback undoes this one, unless another release is the last good one.
   const hasOtherGoodRelease = patch.good !== undefined && patch.good.specVersion !== patch.specVersion
   if (!hasOtherGoodRelease) patch = { ...patch, ...keepAsPrevious(service) }

@@ -13,7 +13,7 @@ import type { Patch } from '../../../store/action.js'
 import {
   checkKeepsProtection,
   describeAccessRules,
-  removedNetwork,
+  findRemovedNetwork,
   withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
 import { isTaskDirty, sameRelease } from '../../orchestrator/dirty.js'
@@ -218,7 +218,7 @@ function planRollback(tx: Tx, service: Service): Patch<Service> {
 function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): void {
   checkReferencesExist(tx, earlier)
   checkPortConflicts(tx, earlier, id)
-  const network = removedNetwork(tx, earlier)
+  const network = findRemovedNetwork(tx, earlier)
   if (network === undefined) return
   throw wrongState(
     `the earlier version of ${spec.Name} needs network ${network}, which was removed: deploy that version again, with a network that exists`,

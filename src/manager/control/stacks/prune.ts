@@ -14,7 +14,7 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { type Tx, type View, createTimedView } from '../../../store/store.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
-import { deployedServices, type Attempted } from '../../policy/deployments.js'
+import { listDeployedServices, type Attempted } from '../../policy/deployments.js'
 import { tasksInTheWay } from '../../scheduler/index.js'
 import type { ControlContext } from '../context.js'
 import { writeOrPreview } from '../dry-run.js'
@@ -113,7 +113,7 @@ export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
   const old = deployment.attempt.pruned
     .filter(({ id }) => findObstacleToPruning(tx, deployment, id) === undefined)
     .flatMap(activeTasks)
-  for (const service of deployedServices(tx, deployment)) {
+  for (const service of listDeployedServices(tx, deployment)) {
     if (service.waitsFor !== undefined) continue
     const task = activeTasks(service).find(hasPlacementError)
     if (task === undefined) continue

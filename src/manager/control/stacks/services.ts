@@ -15,7 +15,7 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../../model/services/update-state.js'
 import type { Tx } from '../../../store/store.js'
-import { planRetry, effectOfSpec } from '../../orchestrator/index.js'
+import { planRetry, predictSpecEffect } from '../../orchestrator/index.js'
 import { listSlots } from '../../orchestrator/status/service-state.js'
 import { isLeftBehind } from '../../orchestrator/status/stage.js'
 import { restartRules } from '../../orchestrator/spec.js'
@@ -182,11 +182,11 @@ function checkKeepsNodes(tx: Tx, existing: Service, spec: WithName<ServiceSpec>)
 }
 
 function replacesTasks(tx: Tx, { existing, spec }: PlannedService): boolean {
-  return existing !== undefined && effectOfSpec(tx, existing, spec).replaced > 0
+  return existing !== undefined && predictSpecEffect(tx, existing, spec).replaced > 0
 }
 
 function replacesAllTasks(tx: Tx, { existing, spec }: PlannedService): boolean {
-  return existing === undefined || effectOfSpec(tx, existing, spec).kept === 0
+  return existing === undefined || predictSpecEffect(tx, existing, spec).kept === 0
 }
 
 /** Returns the names of the services whose tasks the deployment replaces, directly or through `restart: true`. */
@@ -276,7 +276,7 @@ function applyService(
     }
     return { kind: 'service', name, action: 'keep' }
   }
-  const { replaced, kept } = effectOfSpec(tx, existing, spec)
+  const { replaced, kept } = predictSpecEffect(tx, existing, spec)
   changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
   const keepsTasks = replaced === 0 && kept > 0
   // If the tasks are unchanged, do not wait for dependencies. That would only block their restarts.

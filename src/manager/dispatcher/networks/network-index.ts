@@ -10,7 +10,7 @@ import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { isDesired, isOpeningPorts, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Commit, View } from '../../../store/store.js'
-import { keptPorts } from '../../policy/good-release.js'
+import { listKeptPorts } from '../../policy/good-release.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type ClaimConflict } from './claims.js'
 import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow } from './rows.js'
@@ -50,7 +50,7 @@ export class NetworkIndex {
   readonly #claims: Claims
   readonly #conflicts = new Map<string, ClaimConflict>()
   readonly #onLoopback = new Set<string>()
-  /** The IDs of the services that may have `keptPorts`. Those depend on all other services. */
+  /** The IDs of the services that may have `listKeptPorts`. Those depend on all other services. */
   readonly #withEarlierEndpoints = new Set<string>()
   #effect = noEffect()
 
@@ -203,7 +203,7 @@ export class NetworkIndex {
       const wasPublishing = this.#isPublishing
       const row =
         service && now.includes(networkId)
-          ? this.#tryKey(id, () => serviceRow(service, table.network, keptPorts(this.#view, service)))
+          ? this.#tryKey(id, () => serviceRow(service, table.network, listKeptPorts(this.#view, service)))
           : undefined
       if (table.setService(this.#revision, id, row)) {
         this.#markAffected(networkId)

@@ -229,7 +229,7 @@ export function networksOfService(service: Service): ReadonlySet<string> {
 /**
  * Returns what agents need to know about a service on one network. Returns undefined if the service is not allocated
  * yet, or if this is the ingress network and the service publishes no ports on it.
- * @param kept the service's `keptPorts`.
+ * @param kept the service's `listKeptPorts`.
  */
 export function serviceRow(
   service: Service,

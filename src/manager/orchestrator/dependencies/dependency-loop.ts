@@ -6,7 +6,7 @@ import { isLive } from '../../../model/tasks/task-predicates.js'
 import { isRollback } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
-import { openDeployment, type Attempted } from '../../policy/deployments.js'
+import { findOpenDeployment, type Attempted } from '../../policy/deployments.js'
 import { hasNamedRelease } from '../dirty.js'
 import { isSettled, serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
@@ -65,7 +65,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
   const runsAlready = isSettled(state) && state.running > 0 && service.cron === undefined
   if (runsAlready || isRollback(service)) return undefined
 
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   const unmet: Dependency[] = []
   for (const dependency of listDependencies(view, service, nowMs)) {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
@@ -80,7 +80,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
 
 /** Whether a service that began to wait now could wait forever, because of its stack's last deployment. */
 export function mayWaitForever(view: View, service: Service, nowMs: number): boolean {
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined) return false
   // A stop supersedes a deployment, but leaves its releases in place.
   if (deployment.attempt.state !== 'superseded') return true

@@ -11,7 +11,7 @@ import { statusTimeMs } from '../spec.js'
  * Returns the direct and indirect dependencies, or dependents, of some services of one stack.
  * @param follows selects the `depends_on` entries that count.
  */
-export function relatedServices(
+export function listRelatedServices(
   view: Pick<View, 'services'>,
   services: readonly Service[],
   direction: 'dependencies' | 'dependents',
@@ -42,7 +42,7 @@ const warmUpMs = 120_000
  * @param nowMs cluster time.
  */
 export function lacksDependency(view: View, service: Service, nowMs: number): boolean {
-  for (const { id } of relatedServices(view, [service], 'dependencies')) {
+  for (const { id } of listRelatedServices(view, [service], 'dependencies')) {
     if (id === service.id) continue
     const live = view.tasks.by('service', id).filter(isLive)
     if (live.length > 0 && !live.some((task) => isWorking(view, task, nowMs))) return true

@@ -66,7 +66,7 @@ export function planEnforcement(
   tryKey = noBoundary,
 ): readonly string[] {
   if ((node.spec.Availability ?? 'active') !== 'active' || node.status.state === 'down') return []
-  const free = freeResources(node)
+  const free = getCapacity(node)
   const victims: string[] = []
   for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
     const fits = tryKey(task.id, () => {
@@ -103,7 +103,7 @@ interface FreeResources {
 }
 
 /** Returns the node's capacity before any reservations are subtracted, or undefined if it has not reported it. */
-function freeResources({ description }: Node): FreeResources | undefined {
+function getCapacity({ description }: Node): FreeResources | undefined {
   const resources = description?.Resources
   if (resources === undefined) return undefined
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = resources

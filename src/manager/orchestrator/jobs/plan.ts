@@ -19,7 +19,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'
-import { isFinal, movedRestart, nextRestart } from '../restart-policy.js'
+import { isFinal, inheritRestartState, nextRestart } from '../restart-policy.js'
 import { groupByNode, groupBySlot, blocksSuccessor, getSlotId } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
@@ -180,7 +180,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   if (isOneOff(service.spec) || isFinal(task)) return { state: 'given up', shutdown: desired }
   const desiredState = TaskState.Ready
   if (!endedByItself(task)) {
-    const options = { desiredState, jobIteration, ...movedRestart(service, task) }
+    const options = { desiredState, jobIteration, ...inheritRestartState(service, task) }
     return { state: 'running', shutdown: desired, create: options }
   }
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)

@@ -61,7 +61,7 @@ export function planReplicated(
   view: ReplicatedView,
 ): ReplicatedPlan {
   const { slots, extra, dead } = divideSlots(service, tasks, view)
-  const createSlots = freeSlots(slots, getReplicaCount(service.spec) - slots.length)
+  const createSlots = findFreeSlots(slots, getReplicaCount(service.spec) - slots.length)
   // A slot that is filled again keeps its old tasks as history.
   for (const slot of createSlots) dead.delete(slot)
   const surplus = [...extra.map(({ tasks }) => tasks), ...dead.values()].flat()
@@ -92,13 +92,13 @@ export function divideSlots(
     else filled.push({ slot, tasks: slotTasks, filling })
   }
   const replicas = getReplicaCount(service.spec)
-  const ordered = filled.length > replicas ? inOrderOfKeeping(filled, service, view) : filled
+  const ordered = filled.length > replicas ? sortForScalingDown(filled, service, view) : filled
   const slots = ordered.slice(0, replicas).sort((a, b) => a.slot - b.slot)
   return { slots, extra: ordered.slice(replicas), dead }
 }
 
 /** The `count` lowest slot numbers that are not filled. */
-function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
+function findFreeSlots(filled: readonly Slot[], count: number): readonly number[] {
   if (count <= 0) return []
   const taken = new Set(filled.map(({ slot }) => slot))
   const free: number[] = []
@@ -112,7 +112,7 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
  * the node with the fewest. Ties go to slots that are not running, then to those of an unfinished release, then to
  * those on nodes that accept no tasks, then to the highest slot number.
  */
-function inOrderOfKeeping(
+function sortForScalingDown(
   slots: readonly Slot[],
   service: Service,
   { nodeOf, strategy, hasLocalData }: ReplicatedView,

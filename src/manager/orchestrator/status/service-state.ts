@@ -83,7 +83,7 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const tasksKey = tasks.length > 1 ? tasks : tasks[0]
   const cache = cacheOf(service, tasksKey, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
-  if (cache.state === undefined || cache.state.state === 'failing') cache.state = determine(view, facts)
+  if (cache.state === undefined || cache.state.state === 'failing') cache.state = computeState(view, facts)
   return cache.state
 }
 
@@ -101,7 +101,7 @@ export const unknownState: ServiceState = {
   desired: 0,
 }
 
-function determine(view: View, facts: SlotFacts): ServiceState {
+function computeState(view: View, facts: SlotFacts): ServiceState {
   const { service } = facts
   if (service.isStopped) return { state: 'stopped', reason: '', running: 0, desired: 0 }
   const slots = slotStates(view, facts)
@@ -197,7 +197,7 @@ function judge(
 /** Explains a paused update. @param trouble what is wrong with the replicas now. */
 function judgePaused(view: View, service: Service, trouble: string | undefined): Judgement {
   const { message = '', plainMessage = message, stalledBy } = service.updateStatus ?? {}
-  const undone = whyUndone(view, service)
+  const undone = explainAutoRollback(view, service)
   const text = undone ? `${undone}, but the previous release fails too: ${plainMessage}` : plainMessage
   // The message of a stalled update names the trouble already.
   return { state: 'paused', reason: trouble === stalledBy ? text : withTrouble(text, trouble) }
@@ -265,13 +265,13 @@ function withTrouble(text: string, trouble: string | undefined): string {
 }
 
 function judgeSettled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
-  const reason = isRolledBack(service) ? whyUndone(view, service) : undefined
+  const reason = isRolledBack(service) ? explainAutoRollback(view, service) : undefined
   if (reason !== undefined) return { state: 'rolled-back', reason }
   return { state: slots.every(isDone) ? 'complete' : 'converged', reason: '' }
 }
 
 /** Describes the failed update, if the service's spec comes from its automatic rollback. That may still be running. */
-export function whyUndone(view: View, service: Service): string | undefined {
+export function explainAutoRollback(view: View, service: Service): string | undefined {
   const last = isRollback(service) ? lastUndoneRevision(view, service.id) : undefined
   if (last?.replacedBy !== 'failure') return undefined
   const rollbackReason = service.updateStatus?.rollbackReason

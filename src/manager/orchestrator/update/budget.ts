@@ -39,7 +39,7 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
     live.some((task) => task.specVersion === service.specVersion && task.restart?.failedUpdate)
   if (!isTolerated || tasks.some(isStopping)) return true
   // The slot is down because its last task was stopped, and not because of the tolerated failure.
-  const last = lastEnded(tasks)
+  const last = findLastEnded(tasks)
   return last !== undefined && !endedByItself(last)
 }
 
@@ -64,11 +64,11 @@ export function isUnplaceable(tasks: readonly Task[]): boolean {
 
 /** Whether a slot's task has exited with code 0, and is being restarted. */
 export function isBetweenRuns(tasks: readonly Task[]): boolean {
-  const last = lastEnded(tasks)
+  const last = findLastEnded(tasks)
   const restartsIt = (task: Task) => task === last || task.restart !== undefined
   return last !== undefined && hasCompleted(last) && tasks.filter(isLive).every(restartsIt)
 }
 
-function lastEnded(tasks: readonly Task[]): Task | undefined {
+function findLastEnded(tasks: readonly Task[]): Task | undefined {
   return tasks.filter(isDead).sort((a, b) => statusTimeMs(b) - statusTimeMs(a))[0]
 }

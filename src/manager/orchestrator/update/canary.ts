@@ -15,7 +15,7 @@ export interface CanaryVerdict {
 }
 
 /** Returns the new tasks that get requests while the update awaits its verdict. */
-export function canaries(view: View, service: Service): readonly Task[] {
+export function listCanaries(view: View, service: Service): readonly Task[] {
   if (!awaitsVerdict(service)) return []
   return view.tasks
     .by('service', service.id)

@@ -9,7 +9,7 @@ import type { Tx, View } from '../../../store/store.js'
 import { isPaused, isRollback, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { mustComplete } from '../../policy/completion.js'
-import { hasChanged, openDeployment, rollbackTarget } from '../../policy/deployments.js'
+import { hasChanged, findOpenDeployment, findLastGoodDeployment } from '../../policy/deployments.js'
 import { keepRevision } from '../../policy/revisions.js'
 import { hasCompletedBefore } from '../completion.js'
 import { hasNamedRelease } from '../dirty.js'
@@ -23,7 +23,7 @@ import { causeOfTask } from '../status/cause.js'
 export function isOnTrial(view: View, service: Service): boolean {
   if (isUpdating(service) || service.updateStatus?.isUnconfirmed) return true
   // A deployment can still take back a release whose update has completed, was not needed, or was halted.
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
   if (deployment.attempt.state !== 'running' && !isPaused(service)) return false
   return mayRollBack(view, service)
@@ -132,10 +132,10 @@ function pause(
 function rollsBack(view: View, service: Service): boolean {
   if (updateRules(service).failureAction === 'rollback') return true
   if (service.compose?.rollsBack !== true || mustComplete(view, service)) return false
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined || !hasNamedRelease(view, deployment, service)) return false
   if (service.good !== undefined) return true
-  const goodSpecs = rollbackTarget(view, deployment)?.services ?? []
+  const goodSpecs = findLastGoodDeployment(view, deployment)?.services ?? []
   return goodSpecs.some(({ Name }) => Name === service.spec.Name)
 }
 

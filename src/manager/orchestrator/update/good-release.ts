@@ -38,7 +38,7 @@ import { isHealthy } from '../status/stage.js'
  * @param nowMs cluster time.
  * @param isSuperseded whether a newer release follows. An update without failures then needs no full monitor period.
  */
-export function lastGoodRelease(
+export function findLastGoodRelease(
   view: View,
   service: Service,
   nowMs: number,
@@ -59,7 +59,7 @@ export function lastGoodRelease(
   return onData === undefined ? good : { ...good, versionOnData: onData.specVersion }
 }
 
-/** Whether the service's current spec has worked. See `lastGoodRelease` for the parameters. */
+/** Whether the service's current spec has worked. See `findLastGoodRelease` for the parameters. */
 function hasReleaseWorked(view: View, service: Service, nowMs: number, isSuperseded: boolean): boolean {
   const skipsMonitor = isSuperseded && isUpdating(service) && !hasFailures(service)
   if (isUnfinished(view, service, nowMs, skipsMonitor)) {
@@ -104,7 +104,7 @@ function mayHaveWrittenData(service: Service, task: Task): boolean {
 /**
  * Returns `Service.slotReleases` for a write that replaces the service's spec. These are the releases, besides the good
  * one and the new one, that some slot runs and would restart with.
- * @param good the write's `lastGoodRelease`.
+ * @param good the write's `findLastGoodRelease`.
  * @param nextVersion the write's `specVersion`.
  */
 export function findSlotReleases(

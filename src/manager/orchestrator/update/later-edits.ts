@@ -11,7 +11,7 @@ import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
 import { canonical, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
-import { listDeployments, withNames } from '../../policy/deployments.js'
+import { listDeployments, normalizeSpec } from '../../policy/deployments.js'
 import { listRevisions } from '../../policy/revisions.js'
 
 type Spec = Service['spec']
@@ -48,7 +48,7 @@ function hasSameImage(a: Spec, b: Spec): boolean {
 }
 
 function wasDeployed(view: View, spec: Spec): boolean {
-  const named = withNames(view, spec)
+  const named = normalizeSpec(view, spec)
   return listDeployments(view, getStackName({ spec })).some(
     ({ attempt, services }) =>
       attempt !== undefined && services.some((other) => isDeepStrictEqual(other, named)),

@@ -6,7 +6,7 @@ import { isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { isRollingBack } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findChangedFiles } from '../../data/changed-files.js'
-import { openDeployment } from '../../policy/deployments.js'
+import { findOpenDeployment } from '../../policy/deployments.js'
 import { keepRevision, listRevisions } from '../../policy/revisions.js'
 import { hasNamedRelease } from '../dirty.js'
 import { listSlots } from '../status/service-state.js'
@@ -53,7 +53,7 @@ export function confirmRollback(tx: Tx, service: Service): Service {
 function findUndoneRelease(view: View, service: Service): Release | undefined {
   if (!isRollingBack(service) && !service.updateStatus?.isUnconfirmed) return undefined
   const last = listRevisions(view, service.id).at(-1)
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined
   const { spec, specVersion } = last
   // An update by one of Docker's clients pauses, as in Docker.
@@ -84,7 +84,9 @@ function rollForward(
   }
   const { cause, startedAtMs } = updateStatus ?? {}
   const untilMs =
-    service.good?.untilMs ?? openDeployment(tx, getStackName(service))?.attempt.startedAtMs ?? tx.clusterMs
+    service.good?.untilMs ??
+    findOpenDeployment(tx, getStackName(service))?.attempt.startedAtMs ??
+    tx.clusterMs
   keepRevision(tx, service, 'failure')
   return tx.update('services', id, {
     ...undone,

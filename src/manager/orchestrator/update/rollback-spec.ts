@@ -35,10 +35,10 @@ function findCommonValue(view: View, rule: AccessRule, current: ServiceSpec, ear
   const then = getLabelValue(rule, earlier)
   if (now === undefined) return then
   if (then === undefined || now === then) return now
-  return rule === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
+  return rule === 'allow' ? findCommonAddresses(now, then) : findCommonUsers(view, now, then)
 }
 
-function commonAddresses(now: string, then: string): string | undefined {
+function findCommonAddresses(now: string, then: string): string | undefined {
   const earlier = subnets.parse(then) ?? []
   const current = subnets.parse(now) ?? []
   const common = commonSubnets(earlier, current)
@@ -48,7 +48,7 @@ function commonAddresses(now: string, then: string): string | undefined {
 }
 
 /** Chooses between the current and the earlier password secret. Returns undefined if neither is safe. */
-function commonUsers(view: View, now: string, then: string): string | undefined {
+function findCommonUsers(view: View, now: string, then: string): string | undefined {
   const current = usersInSecret(view, secretName.parse(now) ?? '')
   const earlier = usersInSecret(view, secretName.parse(then) ?? '')
   // One of the secrets is gone or invalid.
@@ -89,7 +89,7 @@ export const describeAccessRules = (spec: ServiceSpec): string =>
 /**
  * Returns the ID of a removed network that an earlier spec needs, or `ingress` if it needs that one and there is none.
  */
-export function removedNetwork(view: View, earlier: ServiceSpec): string | undefined {
+export function findRemovedNetwork(view: View, earlier: ServiceSpec): string | undefined {
   if (needsIngress(earlier) && ingressNetwork(view) === undefined) return 'ingress'
   return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
 }
@@ -183,7 +183,7 @@ const isProtected = ({ Labels }: ServiceSpec) => listAccessRules(Labels).length 
 
 /** Explains why a service can no longer get a spec that it has had before. */
 export function obstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {
-  if (removedNetwork(view, spec)) return 'a network of the previous spec was removed'
+  if (findRemovedNetwork(view, spec)) return 'a network of the previous spec was removed'
   if (referencesOf.secret(spec).some((id) => view.secrets.get(id) === undefined)) {
     return 'a secret of the previous spec was removed'
   }

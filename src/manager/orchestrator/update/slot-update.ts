@@ -17,7 +17,7 @@ import {
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
-import { followsCompletedRun, movedRestart } from '../restart-policy.js'
+import { followsCompletedRun, inheritRestartState } from '../restart-policy.js'
 import {
   blocksSuccessor,
   fillingTasks,
@@ -196,7 +196,7 @@ export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotCont
       predecessor: choosePredecessor(live, release),
       nodeId: getMoveTarget(current, context),
     }),
-    ...(keepsCounters && movedRestart(release, current)),
+    ...(keepsCounters && inheritRestartState(release, current)),
   }
   const oldCandidate = findCandidate(live)
   return { slotId, shutdownTaskIds: oldCandidate === undefined ? [] : [oldCandidate.id], create }

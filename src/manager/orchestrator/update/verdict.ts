@@ -19,10 +19,10 @@ import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/servic
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
-import { hasChanged, openDeployment } from '../../policy/deployments.js'
+import { hasChanged, findOpenDeployment } from '../../policy/deployments.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
-import { relatedServices } from '../dependencies/related.js'
+import { listRelatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
 import {
   countFailures,
@@ -114,7 +114,7 @@ function hasNewestRelease(view: View, service: Service, task: Task): boolean {
 function isDockerUpdate(view: View, service: Service): boolean {
   if (!isUpdating(service)) return false
   if (service.compose === undefined) return true
-  const deployment = openDeployment(view, getStackName(service))
+  const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined) return true
   const belongsToDeployment = isRollback(service) || hasNamedRelease(view, deployment, service)
   return !belongsToDeployment
@@ -149,9 +149,9 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
  */
 function isAnotherStarting(view: View, service: Service, nowMs: number): boolean {
   const stack = getStackName(service)
-  const deployment = openDeployment(view, stack)
-  const dependencies = relatedServices(view, [service], 'dependencies')
-  const dependents = relatedServices(view, [service], 'dependents')
+  const deployment = findOpenDeployment(view, stack)
+  const dependencies = listRelatedServices(view, [service], 'dependencies')
+  const dependents = listRelatedServices(view, [service], 'dependents')
 
   for (const other of view.services.by('stack', stack)) {
     // A dependent may be waiting for this very service.

@@ -78,7 +78,7 @@ export const simulated: Filter = {
 }
 
 /** Sanitizes a platform name. It comes from a deployer or a worker, who could otherwise inject text into the message. */
-const word = (name: string) => (/^[\w.-]*$/.test(name) ? name : '(invalid)')
+const sanitize = (name: string) => (/^[\w.-]*$/.test(name) ? name : '(invalid)')
 
 export const platform: Filter = {
   name: 'platform',
@@ -89,8 +89,10 @@ export const platform: Filter = {
   summary: (nodes) => `unsupported platform on ${nodes}`,
   explain: ({ node: { description } }, { platforms }) => {
     const { OS = '', Architecture = '' } = description?.Platform ?? {}
-    const wanted = platforms.map((other) => `${word(other.OS || 'any')}/${word(other.Architecture || 'any')}`)
-    return [`platform is ${word(OS)}/${word(Architecture)}, wanted ${wanted.join(' or ')}`]
+    const wanted = platforms.map(
+      (other) => `${sanitize(other.OS || 'any')}/${sanitize(other.Architecture || 'any')}`,
+    )
+    return [`platform is ${sanitize(OS)}/${sanitize(Architecture)}, wanted ${wanted.join(' or ')}`]
   },
 }
 
@@ -152,14 +154,16 @@ export const constraints: Filter = {
     const failed = required.filter((constraint) => !matchesConstraint(constraint, node))
     const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
     return [
-      ...failed.filter((constraint) => !isPin(constraint)).map((constraint) => mismatch(constraint, node)),
+      ...failed
+        .filter((constraint) => !isPin(constraint))
+        .map((constraint) => describeMismatch(constraint, node)),
       ...(failed.some(isPin) ? pins : []),
     ]
   },
 }
 
 /** Describes a failed constraint, such as `label zone is eu, wanted us`. */
-function mismatch({ key, operator, value }: Constraint, node: Node): string {
+function describeMismatch({ key, operator, value }: Constraint, node: Node): string {
   const actual = constrainedValue(key, node)
   if (actual === undefined) return `nothing is called ${key}, which is wanted to be ${value}`
   const name = key.replace(/^node\.labels\./i, 'label ').replace(/^engine\.labels\./i, 'engine label ')

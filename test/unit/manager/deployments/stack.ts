@@ -8,7 +8,7 @@ import { lastWorkingDeployment, stackHistory } from '../../../../src/manager/con
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
-import { hasUndoneItself } from '../../../../src/manager/deployments/service-verdict.js'
+import { hasAutoRollback } from '../../../../src/manager/deployments/service-verdict.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { listDeployments } from '../../../../src/manager/policy/deployments.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
@@ -103,7 +103,7 @@ export async function openStack(
     if (cause === undefined) return state
     const [culprit] = state === 'failed' ? h.store.view.services.by('name', cause.serviceName) : []
     if (culprit?.updateStatus?.cause && isPaused(culprit)) return `failed paused ${cause.serviceName}`
-    return `${state} ${culprit && hasUndoneItself(h.store.view, culprit) ? 'rolled-back' : cause.kind} ${cause.serviceName}`
+    return `${state} ${culprit && hasAutoRollback(h.store.view, culprit) ? 'rolled-back' : cause.kind} ${cause.serviceName}`
   }
   const deploy = (...args: Parameters<typeof begin>) => begin(...args).then(verdict)
   /** As `skep rollback`. */

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
 import { judgeDeployment } from '../../../../src/manager/deployments/verdict.js'
 import { statusTimeMs } from '../../../../src/manager/orchestrator/spec.js'
-import { openDeployment } from '../../../../src/manager/policy/deployments.js'
+import { findOpenDeployment } from '../../../../src/manager/policy/deployments.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { Stage } from '../../../../src/model/stacks/deployment.js'
 import type { Task } from '../../../../src/model/objects.js'
@@ -59,7 +59,7 @@ async function timeOf({ h }: Stack, condition: () => boolean): Promise<number> {
 }
 
 function hasReached({ h: { store } }: Stack, stage: Stage): boolean {
-  const deployment = openDeployment(store.view, 'shop') ?? assert.fail('no deployment')
+  const deployment = findOpenDeployment(store.view, 'shop') ?? assert.fail('no deployment')
   return judgeDeployment(store.view, deployment, store.clock.nowMs(), stage).state === 'done'
 }
 
