@@ -7,8 +7,8 @@ import type { PlanImage } from './host/images.js'
 export interface CliFeature {
   /** By name. A name such as `volume restore` adds a subcommand to a command of the core. */
   readonly commands?: Readonly<Record<string, Loader<CommandUnknownOpts>>>
-  /** Lets `skep host upgrade` update the image of a program that the feature runs. */
+  /** Lets `skep host upgrade` update an image that the feature runs, such as that of the proxy. */
   readonly upgrade?: Loader<PlanImage>
-  /** The nodes of `skep sim` run it too. */
+  /** The feature's part of a worker, for the simulated nodes of `skep sim`. */
   readonly worker?: Loader<NewWorkerPart>
 }

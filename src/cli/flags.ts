@@ -23,7 +23,7 @@ export function formatOption(description: string) {
   return choiceOption('--format <text|json>', description).default('text')
 }
 
-/** Prints a command's result as `--format` asks. Without `text`, people get nothing. */
+/** Prints a command's result as `--format` asks. Without `text`, it prints only in the JSON format. */
 export function printAs(format: string, result: unknown, text?: string): void {
   if (format === 'json') console.log(JSON.stringify(result, undefined, 2))
   else if (text !== undefined) console.log(text)

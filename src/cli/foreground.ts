@@ -4,7 +4,7 @@ import { logOptions } from '../env/log.js'
 import { withSystemIo } from '../env/system-io.js'
 import { systemEnv } from '../env/system.js'
 
-/** The reason of `stopping` after a signal. */
+/** The reason with which a signal aborts `stopping`. */
 export const bySignal = new Error('a signal ends this')
 
 /**

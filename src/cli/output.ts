@@ -18,7 +18,7 @@ export interface Output {
 
 const styles = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 }
 
-/** A part of a line. Its style stays apart from its text, so that the whole text can be escaped. */
+/** A part of a line. Its style is separate from its text, so that escaping the text cannot break the style. */
 export interface Span {
   readonly text: string
   readonly style?: keyof typeof styles | undefined

@@ -6,7 +6,7 @@ import { breakLine, countColumns } from './wrap.js'
 
 export interface ProgressLine {
   readonly text: string | readonly Span[]
-  /** A terminal with too few rows leaves such lines out. */
+  /** If the terminal has too few rows, finished lines are left out first. */
   readonly isDone?: boolean
 }
 
@@ -28,7 +28,7 @@ export function spinner(elapsedMs: number): Span {
 
 export const secondsText = (ms: number): string => `${(ms / 1000).toFixed(1)} s`
 
-/** Prints the result of some work. A log gets no mark, except `!` for bad news. */
+/** Prints the result of some work. Output that is not a terminal gets no mark, except `!` for a warning or failure. */
 export function announce(output: Output, result: keyof typeof marks, ...spans: readonly Span[]): void {
   if (isLive(output)) new ProgressView(output).keep([{ text: [marks[result], ...spans] }])
   else output.write(`${result === 'done' ? '' : '! '}${plainText(spans)}\n`)
@@ -49,7 +49,7 @@ export class ProgressView {
     this.isLive = isLive(output)
   }
 
-  /** @param lines is compared with the last call, line by line. */
+  /** Without a terminal, this prints only the lines that differ from those of the last call. */
   show(lines: readonly ProgressLine[]): void {
     const changed = lines.filter(({ text }, at) => !isDeepStrictEqual(text, this.#lines[at]?.text))
     const hasShrunk = this.isLive && lines.length < this.#lines.length

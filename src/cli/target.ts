@@ -10,8 +10,8 @@ import { fullName } from './help.js'
 import { editOutput } from './output.js'
 
 /**
- * Chooses a command's daemon once, before the command runs. The command, the programs that it starts and the commands
- * that it advises then all use the same swarm, even if the user runs `docker context use` meanwhile.
+ * Chooses a command's daemon once, before the command runs. The command, the processes that it starts and the commands
+ * that it suggests then all use the same swarm, even if the user runs `docker context use` meanwhile.
  */
 
 export interface TargetOptions {

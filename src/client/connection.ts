@@ -30,7 +30,7 @@ export const keepOpen = { Connection: 'keep-alive' } as const
 /** Behind a firewall that drops packets, the kernel would try for two minutes. */
 export const connectTimeoutMs = 10_000
 
-/** An idle connection stays only this long, so that no request meets one whose host has died long ago. */
+/** An idle connection is closed after this time, so that no request reuses one whose host died long ago. */
 const idleMs = 2000
 
 /** Sends requests to a daemon. */

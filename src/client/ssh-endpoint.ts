@@ -29,9 +29,9 @@ interface Route {
   readonly node?: NodeInfo | undefined
 }
 
-/** Further requests wait, so that a burst fits into one login. */
+/** Limits concurrent SSH sessions, because sshd allows only a few per login. Further requests wait. */
 const sessionsAtOnce = 5
-/** A response that lasts longer is a stream, for which no request waits. */
+/** A response that lasts longer counts as a stream, and no longer makes other requests wait. */
 const longestResponseMs = 1000
 
 /** The part of `GET /info` that says which node a daemon is. */
@@ -62,7 +62,7 @@ export async function readNodeInfo(api: DockerClient, signal?: AbortSignal): Pro
   return Swarm as NodeInfo
 }
 
-/** A daemon behind `ssh`. If it does not respond, another manager takes its place. No request is ever sent twice. */
+/** A daemon behind `ssh`. If it does not respond, requests go to another manager. No request is ever sent twice. */
 export class SshEndpoint implements DaemonEndpoint {
   readonly options: DaemonEndpoint['options'] = {
     createConnection: (_, done) =>
@@ -109,7 +109,7 @@ export class SshEndpoint implements DaemonEndpoint {
     }))
     const connection = socket === undefined ? await this.#startSession(url, forget) : await tryConnect(socket)
     if (connection === undefined) {
-      // The login has ended, as an idle one does. Nothing has been sent yet.
+      // The login has ended, probably because it was idle. Nothing has been sent yet.
       forget()
       return this.#connect()
     }
@@ -138,7 +138,7 @@ export class SshEndpoint implements DaemonEndpoint {
     return stream
   }
 
-  /** Logs in to the first host that serves. */
+  /** Logs in to the first host whose daemon can serve requests. */
   async #choose(): Promise<Route> {
     const swarm = this.#swarm
     const own = await findRoute(this.#ownUrl)
@@ -212,7 +212,7 @@ function givenSocket(url: string): string | undefined {
 function dial(url: string) {
   const given = givenSocket(url)
   const session = startSession(url, ['docker', ...(given ? [`--host=${given}`] : []), 'system', 'dial-stdio'])
-  // A shared login keeps the files of its sessions. On a dead host, it would keep ours open after this command's end.
+  // Copy stderr instead of inheriting it. A shared login to a dead host would keep ours open after this command ends.
   session.stderr.on('data', (chunk: Buffer) => process.stderr.write(chunk.toString().replaceAll('\r', '')))
   const stream = Duplex.from({ readable: session.stdout, writable: session.stdin })
   session.once('error', (error) => stream.destroy(error))

@@ -10,7 +10,7 @@ const usableHome = /^[\w./-]{1,26}$/
 let temporaryDirectory = `/tmp/skep-ssh-${uid}`
 
 /**
- * Returns the directory for the sockets, scripts and settings that `skep` gives to other programs. It is in `~/.ssh`,
+ * Returns the directory for the sockets, scripts and settings that `skep` gives to other processes. It is in `~/.ssh`,
  * where anyone who can write already runs code as this user. `/tmp` is the second choice, because containers often
  * mount it.
  */

@@ -10,7 +10,7 @@ export interface Project {
   readonly model: ComposeModel
   /** The base directory for relative paths. */
   readonly directory: string
-  /** Whether nobody has chosen the project's name. */
+  /** True if the project has its default name, because no flag, variable or file sets one. */
   readonly isNamedAfterDirectory?: boolean
   readonly positions: Positions
   /** The variables that were available for interpolation, including those from `.env`. */

@@ -55,7 +55,7 @@ export function secretsInLabels(model: ComposeModel): readonly string[] {
   return Object.entries(model.secrets).flatMap(([key, { name }]) => (names.includes(name) ? key : []))
 }
 
-/** Where a site's label names a secret by its key in the file, puts in the name that the secret has in the swarm. */
+/** Replaces each secret's Compose key in a site's labels with the name that the secret has in the swarm. */
 export function withFullSecretNames(labels: Named<string> = {}, { secrets }: ComposeModel): Named<string> {
   const resolved = { ...labels }
   for (const { label, name } of siteSecrets(labels))

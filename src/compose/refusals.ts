@@ -1,4 +1,4 @@
-// Finds the place in a Compose model that a refusal of its specs is about.
+// When the swarm refuses a spec, this finds the key of the Compose model that caused it.
 import { SwarmError, type ErrorDetails } from '../model/errors.js'
 import type { Project } from './project.js'
 import { toServiceName } from './stack/adapt/swarm-names.js'
@@ -30,7 +30,7 @@ export function pathOfRefusal(
   return [...path, ...keys]
 }
 
-/** Replaces the field of a spec with the path in the model, for a caller who has sent only that. Keeps other errors. */
+/** Makes an error name the model's key instead of the spec's field, because the caller sent only a model. */
 export function withModelPath(error: unknown, paths: ObjectPaths): unknown {
   if (!(error instanceof SwarmError)) return error
   const { code, details } = error

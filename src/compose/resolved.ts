@@ -90,7 +90,7 @@ function mustBeOfNode(path: Value | undefined): void {
     )
 }
 
-/** Refuses the keys that need the user's machine, and drops those that have done their work there. */
+/** Refuses the keys that need the user's machine, and drops those that Compose has already resolved there. */
 const withoutMachine = new PathRules<Rewrite>({
   include: unresolved,
   'services.*.extends': unresolved,
@@ -119,7 +119,7 @@ const withoutMachine = new PathRules<Rewrite>({
 /**
  * Returns rules that drop the names that Compose has derived from its project, so that they follow the stack. Otherwise
  * two stacks from one directory would share their volumes.
- * @param warnings gets a line for each such volume, because the user may have written that very name.
+ * @param warnings gets a line for each renamed volume, because the user may have written the old name on purpose.
  */
 function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules<Rewrite> {
   const project = asText(tree['name']) ?? stack

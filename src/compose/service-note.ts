@@ -16,7 +16,7 @@ interface ObjectChange {
 
 const placingField = /\.(Mounts|Placement\.Constraints|Labels\[skep\.files\])$/
 
-/** Leaves out the notes that an earlier deployment has shown: those of services that keep their mounts and constraints. */
+/** Drops the notes of services whose mounts and constraints do not change, because an earlier deployment has shown them. */
 export function newNotes(notes: readonly ServiceNote[], changes: readonly ObjectChange[]): readonly string[] {
   const placed = changes.filter(
     ({ kind, action, changes: fields }) =>

@@ -50,7 +50,7 @@ const checks = {
 
 /**
  * Checks that the networks, volumes, secrets and configs marked `external` exist and are usable.
- * @param isHidden whether the user cannot see an object. The swarm's refusal then names the grant for it.
+ * @param isHidden whether the user may not see an object. It is not checked, so that the swarm's error names the grant.
  * @throws {ComposeError} for the first one that fails the check.
  */
 export async function checkExternals(

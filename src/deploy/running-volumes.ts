@@ -34,7 +34,7 @@ export async function readRunningVolumes(
     signal: AbortSignal.timeout(readTimeoutMs),
   })
   if (Config.Volumes) return Object.keys(Config.Volumes)
-  // An engine may leave that field empty. Each `VOLUME` that the file does not cover then shows as one of these mounts.
+  // An engine may leave that field empty. Each `VOLUME` that the spec does not mount then appears as one of these mounts.
   return [
     ...keptTargets({ Name, TaskTemplate: task.Spec }),
     ...Mounts.flatMap((mount) => (anonymousName.test(mount.Name ?? '') ? mount.Destination : [])),

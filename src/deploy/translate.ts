@@ -26,7 +26,7 @@ const wording: Wording = {
   logIn: (registry = 'its registry') => `use a valid login for ${registry}`,
 }
 
-/** Every manager keeps the model of each deployment in memory. */
+/** Limits a model's size, because every manager keeps the model of each deployment in memory. */
 const maxModelBytes = 256 * 1024
 
 const noFiles: UserFiles = {
@@ -82,8 +82,8 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
 }
 
 /**
- * Returns a valid model as JSON, without the contents of its secrets. Its extensions go too, because Compose prints the
- * YAML anchors in them, from which a secret may have its content.
+ * Returns a valid model as JSON, without the contents of its secrets. It also drops the `x-` extensions, because they
+ * may hold the YAML anchor from which a secret got its content.
  */
 function withoutSecrets(sent: Buffer): string {
   const model = tryParseJson(sent) as { readonly secrets?: Readonly<Record<string, object | null>> | null }

@@ -26,7 +26,7 @@ export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
 /** A request may make the manager call every node. So a pause lasts this many times longer than the request took. */
 const pauseFactor = 10
 
-/** Reads again and again while the tab is visible. @returns a function that stops that. */
+/** Polls while the tab is visible. @returns a function that stops the polling. */
 export function poll<T>(
   read: () => Promise<T>,
   minPauseMs: number,
@@ -59,7 +59,7 @@ export function poll<T>(
 /** The number of actions that the user has tried in this tab. */
 export const actionCount = signal(0)
 
-/** Follows data that is not in the watch. It is also read at once after each action, and when `key` changes. */
+/** Polls data that the WebSocket does not deliver. It also reloads after each action, and when `key` changes. */
 export function usePolled<T>(key: string, read: () => Promise<T>, minPauseMs = 10_000): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({})
   // oxlint-disable-next-line react-hooks/exhaustive-deps -- `key` says when `read` does something else.

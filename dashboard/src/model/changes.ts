@@ -4,7 +4,7 @@ import { isEmptyChange } from '../../../src/routes/services/change-values.js'
 /** Ranks image and replica changes first, because they are the most common. */
 const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1)
 
-/** The labels that Skep writes by itself. The pattern spans the path, because a user's label may end like one. */
+/** Matches the labels that Skep writes itself. It checks the whole path, because a user's label may end like one. */
 const record = /^[\w.]*Labels\[(com\.docker\.stack\.image|skep\.(confined|pinned|project-paths|files))\]$/
 
 /** Returns the changes that a user has written, in the order in which a page lists them. */

@@ -14,7 +14,7 @@ import { Table, type Column } from '../parts/table.js'
 
 const soonMs = 7 * 86_400_000
 
-/** Only an administrator may list users. Anybody else sees itself. */
+/** Only an administrator may list users. Other users see only themselves. */
 export function UsersPage() {
   return (
     <>

@@ -4,7 +4,7 @@ import { count } from '../model/format.js'
 /** The space above the highest line, as a share of its height. */
 const headroom = 1.08
 
-/** Returns the minutes that a graph spans. It grows in tens, so that a short history is no sliver. */
+/** Returns the minutes that a graph spans. The span grows in steps of ten, so that a short history fills most of it. */
 const getSpanMinutes = (values: readonly number[], stepSeconds: number) =>
   10 * Math.max(1, Math.ceil((values.length * stepSeconds) / 600))
 

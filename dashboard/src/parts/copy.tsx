@@ -5,7 +5,7 @@ import { commandLine, type Argv } from '../../../src/model/text/shell.js'
 const shownMs = 1500
 const target = decodeURIComponent(document.documentElement.dataset['target'] ?? '')
 
-/** Points the commands in a text at this swarm, if `skep ui` has said how its user reaches it. */
+/** Adds flags such as `--context prod` to the commands in a text, if `skep ui` has passed any to the page. */
 export const aimedText = (text: string): string =>
   target === '' ? text : aimed(text, JSON.parse(target) as TargetFlags)
 

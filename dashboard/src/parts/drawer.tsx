@@ -69,7 +69,7 @@ export function Drawer() {
       tabIndex={-1}
       aria-label={`${shown.kind === 'logs' ? 'Logs' : 'Terminal'} of ${shown.name}`}
       onKeyDown={({ key }) => {
-        // Escape closes only logs, because a terminal passes the key to its program.
+        // Escape closes only logs, because a terminal passes the key to its shell.
         if (key === 'Escape' && shown.kind === 'logs') close()
       }}
     >

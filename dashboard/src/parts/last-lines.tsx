@@ -51,7 +51,7 @@ interface ExcerptProps {
 function Excerpt({ event, time, lines }: ExcerptProps) {
   const box = useRef<HTMLPreElement>(null)
   const text = lines.join('\n')
-  // A program names the cause of its crash last.
+  // Scroll to the end, because the cause of a crash is usually in the last lines.
   useLayoutEffect(() => {
     box.current?.scrollTo(0, box.current.scrollHeight)
   }, [text])

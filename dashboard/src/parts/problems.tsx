@@ -72,7 +72,7 @@ const inPlace = [argv('skep logs'), argv('skep history'), argv('docker service r
 const runs = ({ command = [] }: Remedy, words: readonly string[]) =>
   words.every((word, at) => command[at] === word)
 const needsTerminal = (remedy: Remedy) => !inPlace.some((words) => runs(remedy, words))
-/** A remedy that examines a service means that Skep knows no cause outside it, such as a node that has its data. */
+/** Skep suggests examining a service only if it knows no outside cause. The last change is then the likely one. */
 const suspectsChange = (remedy: Remedy) =>
   [...inPlace, argv('skep explain'), argv('skep ps')].some((words) => runs(remedy, words))
 

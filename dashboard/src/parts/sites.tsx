@@ -75,7 +75,7 @@ function Address(site: Site) {
   )
 }
 
-/** A valid certificate gets no green mark, because the site may be down all the same. */
+/** A valid certificate gets no green mark, because that would suggest that the site is up. */
 function Certificate({ certificate, expiresAt }: Site) {
   if (certificate === 'off') return null
   if (certificate === 'ordering') return <State mark="busy">ordering a certificate</State>

@@ -21,7 +21,7 @@ interface TableProps<T> {
   readonly headingOf?: (row: T) => string
   readonly heading?: (text: string) => ComponentChildren
   readonly empty: string
-  /** Shows so many rows at first, and cuts none off. For rows of several lines, which cannot be virtual. */
+  /** The number of rows to show at first. Use it for rows of several lines, which virtual scrolling cannot handle. */
   readonly most?: number
 }
 

@@ -12,7 +12,7 @@ export function toHiddenOptions(list = ''): readonly Option[] {
   )
 }
 
-/** Lets `skep` and one of its commands accept or refuse those of Compose's words that they do not declare. */
+/** Adds those of Compose's commands and flags that `skep` does not declare itself, so that it can ignore or refuse them. */
 export function addComposeWords(program: CommandUnknownOpts, verb: string): void {
   const row = ownValue(composeWords, verb)
   if (typeof row === 'string') {

@@ -7,7 +7,7 @@
 export interface Verb {
   /** The flags that the command declares, with Compose's effect. */
   readonly same?: string
-  /** The flags that change only Compose's display, or that ask for what Skep does anyway. They are accepted. */
+  /** The flags that Skep accepts and ignores, because they change only Compose's display, or ask for Skep's default. */
   readonly idle?: string
   /** Like `idle`, for the flags that Compose accepts, but leaves out of its help. Older scripts have them. */
   readonly hidden?: string
@@ -22,7 +22,7 @@ const noRegistry =
 const ofRun = "run 'skep run SERVICE', which waits for a task and has its exit code"
 const ofWatch = "develop with 'docker compose watch', and deploy with 'skep up --build'"
 
-/** By verb. '' has the flags before the verb. A text is the remedy of a verb that is refused with all its flags. */
+/** By verb. The key '' has the flags before the verb. A string means that Skep refuses the verb, and is the remedy. */
 export const composeWords: Readonly<Record<string, Verb | string>> = {
   '': {
     same: '-f,--file= -p,--project-name= --env-file= --profile= --project-directory=',

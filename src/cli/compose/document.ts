@@ -20,12 +20,12 @@ import { memoize } from '../../env/memoize.js'
 
 const sizeKeys = ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']
 
-/** Limits a document with its aliases expanded, because ten lines of them can stand for a billion values. */
+/** Limits the size of a document after its aliases are expanded: ten lines of aliases can stand for a billion values. */
 const limits = { values: 200_000, characters: 2 ** 26 }
 
 type Warn = (text: string) => void
 
-/** A command reads its project several times: for its name, for a service, and as a whole. */
+/** Cached, because a command reads its project several times: for its name, for a service, and as a whole. */
 const parseYaml = memoize((text: string) => {
   const lines = new LineCounter()
   return { lines, documents: parseAllDocuments(text, { lineCounter: lines, schema: 'failsafe' }) }
@@ -38,7 +38,7 @@ export function parseDocuments(file: string, text: string, warn?: Warn): readonl
   return documents.map((document) => new DocumentReader(file, lines, document, warn).read())
 }
 
-/** Writes YAML that readers of version 1.1 understand too. They take an unquoted `no` for false. */
+/** Writes YAML that parsers of version 1.1 read correctly too. They would take an unquoted `no` for false. */
 export const yamlText = (value: unknown): string => stringify(value, { version: '1.1', lineWidth: 0 })
 
 class DocumentReader {

@@ -22,7 +22,7 @@ export function selectServices(
   return keys.filter((key) => selected.includes(key))
 }
 
-/** Returns `keys` and all that they reach, each after those that `before` returns for it. There must be no cycle. */
+/** Sorts `keys` and their dependencies, which `before` returns, so that dependencies come first. There must be no cycle. */
 export function postOrder(keys: readonly string[], before: (key: string) => readonly string[]) {
   const order = new Set<string>()
   const visit = (key: string) => {

@@ -7,14 +7,14 @@ import { mayAccess } from '../../client/endpoint.js'
 const systemDirectories = ['local/lib', 'local/libexec', 'lib', 'libexec'].map((lib) => `/usr/${lib}/docker`)
 
 /**
- * Returns the program that takes the arguments of `docker build`, and its variables. Like Compose, this prefers buildx
+ * Returns the executable that takes the arguments of `docker build`, and its variables. Like Compose, this prefers buildx
  * itself. `docker` would start it three times, which almost doubles the time of a cached build.
  * @param given variables that point the docker CLI at an engine.
  */
 export function findBuildCommand(given: NodeJS.ProcessEnv): { path: string; variables: NodeJS.ProcessEnv } {
   // Attestations contain a timestamp, and so would give every build a different digest.
   const variables = { ...given, BUILDX_NO_DEFAULT_ATTESTATIONS: '1' }
-  // Only `docker` is sure to obey these.
+  // buildx alone may ignore these settings.
   const needsDocker = given['DOCKER_BUILDKIT'] || given['DOCKER_HOST']?.startsWith('tcp:')
   const buildx = [configDirectory(given), ...systemDirectories]
     .map((directory) => resolve(directory, 'cli-plugins/docker-buildx'))

@@ -90,7 +90,7 @@ export class Builder implements ImageBuilder {
     failure.signal.throwIfAborted()
   }
 
-  /** @param sharesOutput if true, each line starts with the service. */
+  /** @param sharesOutput whether several builds run at once. Each line then starts with the service's name. */
   async #show(build: ImageBuild, sharesOutput: boolean, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const tags = build.tags.join(', ')
@@ -107,7 +107,7 @@ export class Builder implements ImageBuilder {
         () => this.#run(build, signal, (line) => log.push(line)),
       )
     } catch (error) {
-      // The failure of one build ends the others, whose logs would only hide its own.
+      // Print only the log of the build that failed first. The others were cancelled, and their logs would hide it.
       if (!signal.aborted) log.forEach(print)
       throw error
     }

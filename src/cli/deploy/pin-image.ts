@@ -3,7 +3,7 @@ import { askRegistry } from '../../deploy/registry.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { pullHeaders } from './registry-headers.js'
 
-/** Pins one image to its tag's current digest. If the registry does not answer, warns and returns the tag. */
+/** Pins one image to its tag's current digest. If the registry does not respond, warns and returns the tag. */
 export async function pinImage(api: DaemonClient, image: string): Promise<string> {
   if (image.includes('@') || parseImageReference(image) === undefined) return image
   const found = await askRegistry(api, image, pullHeaders)

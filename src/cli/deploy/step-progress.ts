@@ -3,9 +3,9 @@ import type { ShowStep } from '../../deploy/manager-images.js'
 import type { Output } from '../output.js'
 import { frameMs, ProgressView, secondsText, spinner, type ProgressLine } from '../progress-view.js'
 
-/** A quicker step is not worth a line in a log. */
+/** Without a terminal, a step is printed only if it takes longer than this. */
 const quietMs = 2000
-/** A log gets a sign of life this often, because some CI systems end a silent job. */
+/** Without a terminal, a running step is printed again this often, because some CI systems cancel a silent job. */
 const reminderMs = 60_000
 
 /** Shows the steps that run at the moment, such as builds and pulls. On a terminal, each has one line until it ends. */

@@ -23,14 +23,14 @@ export function isInterruption(error: unknown): boolean {
   return !(error instanceof DaemonError) || error.status >= 500
 }
 
-/** Sends an interrupted read or plan a second time, so that one hiccup does not waste a build. */
+/** Retries an interrupted read or plan once, so that a brief outage does not waste a build. */
 export class RetryingClient extends DaemonClient {
   override async json(...request: Parameters<DaemonClient['json']>): Promise<unknown> {
     const [method, path, options] = request
     try {
       return await super.json(...request)
     } catch (error) {
-      // A registry that is down would only cost its timeout twice.
+      // Do not retry a registry lookup: if the registry is down, that would only double the wait.
       const isRead =
         method === 'GET' ? !path.startsWith('/distribution/') : /\/stacks\/[^?]+\/plan(\?|$)/.test(path)
       if (!isRead || !isInterruption(error) || options?.signal?.aborted) throw error

@@ -37,7 +37,7 @@ input, and a terminal if you have one.`,
     })
   })
 
-/** A name alone passes on the variable of this process, if it has one. */
+/** Resolves a value of `--env`. A bare name gets its value from this process, and is dropped if that has none. */
 function withValue(variable: string): string | readonly [] {
   if (variable.includes('=')) return variable
   return process.env[variable] === undefined ? [] : `${variable}=${process.env[variable]}`

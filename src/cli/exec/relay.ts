@@ -16,7 +16,7 @@ export async function hijack(api: DaemonClient, path: string, json?: object): Pr
   return hijacked
 }
 
-/** `handleOutputErrors` reports a write that fails. */
+/** Writes bytes without escaping them. It never rejects, because `handleOutputErrors` reports a failed write. */
 export function writeExactly(out: Writable, data: Buffer): Promise<unknown> {
   return new Promise((resolve) => unescaped(out).write(data, resolve))
 }

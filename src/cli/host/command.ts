@@ -88,7 +88,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
       const newContext = context === undefined || hasContext(context, process.env) ? undefined : context
       if (newContext !== undefined && !/^[a-z\d][\w.+-]+$/i.test(newContext))
         throw new Error(`"${newContext}" is no valid name for a context: use one such as staging`)
-      // The context of a lost swarm leads nowhere yet, as a new one does.
+      // Like a new context, that of a lost swarm reaches no daemon yet.
       const awaited = restore?.context ?? newContext
       if (awaited !== undefined) useNewContext(awaited, options.format)
       const target = awaited === undefined ? useTarget({ ...options, host, context }) : undefined
@@ -169,7 +169,7 @@ function readRestoreFiles(
   }
   if (keyFile === undefined) throw new Error('--restore needs --key-file')
   if (flags.host !== undefined) throw new Error('--restore joins no running swarm: leave out --host')
-  // The plan holds the key.
+  // The JSON of the plan would contain the backup key.
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
   toEnvironment({ url, credentials })
@@ -184,7 +184,7 @@ function addDestination(text: string, earlier: readonly string[] = []): readonly
 
 /**
  * Returns the swarm that new hosts join: the one that `skep` talks to, or else a context, which may not exist yet.
- * @throws {Error} if the daemon may be in a swarm, but does not respond. Another swarm would then be a mistake.
+ * @throws {Error} if the daemon may be in a swarm, but does not respond. Starting a second swarm would then be a mistake.
  */
 async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOptions> {
   if (context !== undefined) return { context }

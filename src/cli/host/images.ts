@@ -9,12 +9,12 @@ export interface ImageStep extends SshStep {
 }
 
 export interface ImagePlan extends HostPlan<ImageStep> {
-  /** The images that came from a registry, which does not answer now. The steps can run anyway. */
+  /** The images whose registry does not respond, so that a newer version may exist. The steps can run anyway. */
   readonly unchecked: readonly string[]
 }
 
 /**
- * Returns the step that updates a program which a feature runs, unless it is up to date.
+ * Returns the step that updates an image which a feature runs, unless it is up to date.
  * @param nextImage returns the image that should replace `current`.
  */
 export type PlanImage = (
@@ -45,7 +45,7 @@ export async function planImages(api: DaemonClient, options: UpgradeOptions): Pr
     const found = await askRegistry(api, wanted, pullHeaders)
     if ('digest' in found) return `${wanted}@${found.digest}`
     notes.push(`${keeps}: cannot ask the registry for ${wanted} (${found.failure}).`)
-    // An image without a digest has never had a registry, so its owner loads it by hand.
+    // An image without a digest did not come from a registry. Its owner loads new versions by hand.
     if (current.includes('@')) unchecked.push(wanted)
     return current
   }

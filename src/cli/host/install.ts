@@ -42,7 +42,7 @@ export const packageText = ({ path, source, release }: PackageFile): string =>
 
 /**
  * Uploads a package or its source, and installs it. skepd then runs in that version.
- * @param unlockKey for a manager with autolock. The host uses it by itself, so that no interruption leaves it locked.
+ * @param unlockKey for a manager with autolock. The host's script unlocks skepd, even if this command is interrupted.
  */
 export async function installSkep(
   host: SshHost,

@@ -11,7 +11,7 @@ export interface SshStep {
 export interface HostPlan<Step extends SshStep = SshStep> {
   readonly steps: readonly Step[]
   readonly notes: readonly string[]
-  /** If there is any, no step runs. */
+  /** The reasons why the plan cannot run. If there are any, no step runs. */
   readonly obstacles: readonly string[]
 }
 

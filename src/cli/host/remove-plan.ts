@@ -52,7 +52,7 @@ export function findNode(nodes: readonly NodeInventory[], name: string): NodeInv
   return node
 }
 
-/** Decides what `skep host rm` does. The node's entry goes last, so that a second run can find what is left to do. */
+/** Decides what `skep host rm` does. It removes the node object last, so that a second run can still find the node. */
 export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   const { node, nodes, host, drain, short, managerId, context } = input
   const { hostname } = node
@@ -77,10 +77,10 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   const movesContext = context?.nodeId === node.id
   const isOnlyManager = voters.length === 0
   const steps = [
-    // The swarm may refuse every successor, and the only manager must then keep its tasks.
+    // Promote before the drain: if the swarm refuses every successor, the only manager must keep its tasks.
     isOnlyManager && promotions,
     step('drain', `move the tasks and the data off ${hostname}`),
-    // A dead manager must go first, because a further member would raise the quorum.
+    // Skip this for a dead manager. It must be removed first, because another member would raise the quorum.
     !isOnlyManager && node.isUp && promotions,
     (movesContext || managerId === node.id) &&
       step(

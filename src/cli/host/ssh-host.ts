@@ -28,7 +28,7 @@ export class SshHost {
   readonly destination: string
   /** The API of the host's skepd. Secrets go this way, because all users of a host can read its command lines. */
   readonly api: DaemonClient
-  /** The start of each command line, and of each input. */
+  /** The prefixes that sudo needs: one for each command line, and one for each input, with the password. */
   #sudo = noSudo
 
   /** @throws {Error} unless `isDestination` accepts the destination. */

@@ -15,7 +15,7 @@ export const sshLabel = 'skep.ssh'
  */
 export const promotionLabel = 'skep.promote'
 
-/** Names a node in a command. A node chooses its hostname, so this is the ID unless that is one plain and unique word. */
+/** Returns the word for a node in a suggested command: its hostname if that is plain and unique, or else its ID. */
 export function nodeWord(nodes: readonly NodeInventory[], id: string): string {
   const name = nodes.find((node) => node.id === id)?.hostname ?? id
   const isTaken = nodes.some((other) => other.id !== id && [other.id, other.hostname].includes(name))
@@ -92,8 +92,8 @@ function getRole({ Spec, Description, ManagerStatus }: NodeResponse): NodeInvent
 }
 
 /**
- * Waits until `lack` returns undefined. The manager may restart meanwhile.
- * @param lack says what the swarm still lacks.
+ * Polls the swarm until `lack` returns undefined. The manager may restart meanwhile.
+ * @param lack returns what the caller still waits for, such as "node-2 is down".
  * @throws {Error} with that text, if it lasts too long.
  */
 export function awaitSwarm(manager: Api, lack: (swarm: SwarmInventory) => string | undefined): Promise<void> {

@@ -10,7 +10,7 @@ export interface UpgradeStep extends SshStep {
   readonly file: PackageFile
 }
 
-/** Managers must understand their workers, so they go first. The leader is the last of them, to need only one election. */
+/** Managers must understand their workers, so they go first. The leader is the last of them, so that one election is enough. */
 const order: readonly NodeInventory['role'][] = ['manager', 'leader', 'worker']
 
 /** Returns the nodes that run an older release, in the order of their upgrade. */

@@ -100,7 +100,7 @@ async function rotate(client: DaemonClient, options: RotateOptions): Promise<Key
     if (waitsFor.length > 0) await timeout.pause()
     else {
       await timeout.ask(() => send(nextStep))
-      // A manager that restarts from now on needs this key, so it must not wait for the end of the command.
+      // Print the new unlock key at once, because a manager that restarts from now on needs it.
       if (nextStep === 'swarm' && isText && listKeyOwners(list, 'unlock key') !== undefined) {
         const { UnlockKey } = await timeout.ask(() => call(client, 'GET /swarm/unlockkey', soon()))
         console.log(`The new unlock key is ${UnlockKey}`)

@@ -41,7 +41,7 @@ ${labelLines.join('\n')}`,
   })
 
 /**
- * Waits until all nodes that are not down follow the label `skep.encrypt`.
+ * Waits until all nodes that are not down have applied the label `skep.encrypt`.
  * @returns a warning for each node that may still send clear text.
  * @throws {Error} if the switch is stuck. It continues by itself once the cause is gone.
  */

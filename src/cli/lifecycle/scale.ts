@@ -48,7 +48,7 @@ async function planUpdate(api: Api, wanted: string, count: number) {
   const json = { ...Spec, Mode: { Replicated: { Replicas: count } } }
   const { effects } = await call(api, 'POST /skep/v1/services/{id}/plan', { id, json })
   const paths = effects.flatMap(({ lostData }) => lostData)
-  // People scale to 0 for a while, and expect their data back.
+  // People often scale to 0 only for a while, and expect to get their data back.
   if (count === 0 && paths.length > 0)
     throw new Error(
       `scaling ${id} to 0 deletes its anonymous volume at ${paths.join(', ')}. To keep the files, run ${inline(argv('skep stop', id))}. To delete them, run ${inline(argv('docker service scale', `${id}=0`))}`,

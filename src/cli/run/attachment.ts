@@ -11,7 +11,7 @@ export const outputLagMs = 10_000
 /** An engine may close a container's streams this long before it lists the container as ended. */
 const exitLagMs = 2000
 
-/** The swarm or the engine allows no attachment. The task waits for one, so it has not started. */
+/** Thrown if the swarm or the engine refuses to attach. The task has not started then, because it waits for a client. */
 export class AttachRefusal extends Error {}
 
 /**
@@ -25,7 +25,7 @@ export class Attachment {
   readonly #container: string
   readonly #connection: Duplex
   #size = ''
-  /** Infinity while a slow reader holds the output back. */
+  /** When output was last printed. Infinity while a slow reader blocks the output. */
   #printedAtMs = 0
 
   /** @throws {AttachRefusal} or, if the task may have started, another error. */
@@ -59,7 +59,8 @@ export class Attachment {
     })
     if (out === 'terminal') return true
     if (!process.stdin.isTTY && hasInputLeft) console.error('! The task got only a part of the input')
-    // A connection is reset whenever the command ends before its input. And a daemon that stops closes without an error.
+    // The connection alone proves nothing: a command that leaves input unread resets it, and a daemon that stops closes
+    // it without an error.
     return (!isBroken || hasInputLeft) && this.#hasExited().catch(() => false)
   }
 

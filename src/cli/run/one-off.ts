@@ -24,7 +24,7 @@ export function describeImage(spec: ServiceSpec): string {
   return `with the image ${getImage(spec).replace(/(?<=@sha256:[0-9a-f]{12}).*/, '')}`
 }
 
-/** Runs a service's container once, as a job that exists only meanwhile. @returns the exit code. */
+/** Runs a service's container once, as a temporary job. @returns the exit code. */
 export async function runOneOff(
   api: DaemonClient,
   service: KnownService,

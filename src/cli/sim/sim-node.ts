@@ -36,7 +36,7 @@ interface Process {
 const dialsAtATime = 64
 let dialling = 0
 
-/** The nodes of one process would all time out if they connected at once. A refused one retries after its backoff. */
+/** Limits concurrent connection attempts, which would otherwise all time out. A refused node retries after its backoff. */
 async function limited<T>(dial: () => Promise<T>): Promise<T> {
   if (dialling >= dialsAtATime) throw new Error('other nodes of this process are connecting')
   dialling++

@@ -18,7 +18,7 @@ const probeRetryMs = 100
 
 export const isContextFile = (output: string): boolean => output.endsWith('.dockercontext')
 
-/** Fails before the user exists, because a credential that cannot be written is lost. */
+/** Checks the output path before the user is created, because a credential that cannot be written would be lost. */
 export function checkOutput(output: string, replace: boolean): void {
   const taken = isContextFile(output) ? output : join(output, 'key.pem')
   if (!replace && existsSync(taken))

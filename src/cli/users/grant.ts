@@ -61,8 +61,8 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
 }
 
 /**
- * Shows what a new deployer lacks to take over a running stack, and grants it if the administrator agrees.
- * @returns what it still lacks.
+ * Shows which grants a new deployer needs to take over a running stack, and gives them if the administrator agrees.
+ * @returns the grants that are still missing.
  */
 export async function offerGrants(api: Api, needs: CredentialResponse['needs'][number], yes: boolean) {
   const { stackName: stack, grants, obstacles } = needs

@@ -90,7 +90,7 @@ export async function followMove(
   return hasFailed ? 1 : 0
 }
 
-/** Whether a replica has yet to return after its data has moved. A restore follows its replica by itself. */
+/** Whether a replica has yet to start after its data has moved. For a restore, `followRecoveries` waits instead. */
 const isStarting = ({ state, waiting, recovery }: VolumeMoveResponse) =>
   state === 'done' && waiting.length > 0 && recovery === undefined
 

@@ -3,13 +3,13 @@ import type { ServiceData } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { PathContent } from './binds.js'
 
-/** A service that the swarm has. If it was removed, the swarm still has its data. */
+/** A deployed service, or a removed one whose data the swarm still has. */
 export interface DeployedService extends ServiceData {
   /** The node of the service's most recent task that has started, or else of its data. */
   readonly nodeId: string | undefined
 }
 
-/** The paths that a node has, among those that it was asked for. `paths` is absent if the node did not answer. */
+/** Says which of the requested paths a node has. `paths` is absent if the node did not respond. */
 export interface NodePaths extends NodeRef {
   readonly paths?: readonly string[]
   /** Those of `paths` that are not on a local disk. */

@@ -51,7 +51,7 @@ function toOverlay(
     if (remedy === undefined && option !== 'host_binding_ipv4') report.note(path)
     return false
   })
-  // Any container may join a bridge.
+  // Make the overlay attachable, because any container may join a bridge.
   return {
     attachable: true,
     ...network,
