@@ -9,7 +9,7 @@ import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-pl
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
 import { expandHelp, findCommand, loadProgram } from './cli/program.js'
 import { splitLine } from './cli/split-line.js'
-import { aimedText, repeatInRemedies, tryUseTarget } from './cli/target.js'
+import { addTargetFlags, repeatInRemedies, tryUseTarget } from './cli/target.js'
 
 const features = Object.values(featuresByName)
 let commandName = 'skep'
@@ -47,7 +47,7 @@ function report(error: unknown): void {
   if (error instanceof CommanderError) return
   const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
   const [position] = (isBug && /\bsrc\/\S+\.ts:\d+/.exec(stackTrace(error))) || []
-  const text = aimedText(withoutRpcPrefix(errorText(error)))
+  const text = addTargetFlags(withoutRpcPrefix(errorText(error)))
   console.error(`${commandName}: ${text}${position === undefined ? '' : ` (a bug in Skep, at ${position})`}`)
 }
 

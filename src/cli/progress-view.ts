@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { escapedLine, escapedLines } from '../model/text/printable.js'
 import { isLive, redraw, takeScreen, type Output, type Span, getTerminalWidth } from './output.js'
-import { aimedText } from './target.js'
+import { addTargetFlags } from './target.js'
 import { breakLine, countColumns } from './wrap.js'
 
 export interface ProgressLine {
@@ -89,7 +89,7 @@ export class ProgressView {
 
 function toSpans({ text }: ProgressLine): readonly Span[] {
   const spans = typeof text === 'string' ? [{ text }] : text
-  return spans.map((span) => ({ ...span, text: aimedText(span.text) }))
+  return spans.map((span) => ({ ...span, text: addTargetFlags(span.text) }))
 }
 
 /** Breaks a line into rows, in which each part keeps its style. */

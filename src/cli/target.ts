@@ -140,14 +140,14 @@ export function repeatInRemedies(flags: readonly string[]): void {
 }
 
 /** Adds `targetFlags` to the commands in a text. */
-export function aimedText(text: string): string {
+export function addTargetFlags(text: string): string {
   const { docker, skep } = targetFlags()
   return text.replace(/.+/g, (line) => aimed(line, { docker, skep: [...skep, ...leadingFlags] }))
 }
 
-/** Applies `aimedText` to all output, except for JSON and for the lines of containers' logs, which follow a `|`. */
+/** Applies `addTargetFlags` to all output, except for JSON and for the lines of containers' logs, which follow a `|`. */
 function aimOutput(format: string | undefined): void {
   const streams = format === 'json' ? [process.stderr] : [process.stderr, process.stdout]
   for (const stream of streams)
-    editOutput(stream, (text) => text.replace(/^(?! *(\S+ +)?\| ).+/gm, aimedText))
+    editOutput(stream, (text) => text.replace(/^(?! *(\S+ +)?\| ).+/gm, addTargetFlags))
 }

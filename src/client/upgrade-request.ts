@@ -38,7 +38,7 @@ const offers = ['upgrade', 'connection', 'http2-settings']
 /** Serializes the request without its upgrade headers, so that the same server can handle it as a plain request. */
 export async function ordinaryRequest(request: IncomingMessage, head: Buffer): Promise<Buffer> {
   const parsed = await readAll(request)
-  return Buffer.concat([serialized(request, request.url ?? '/', parsed, offers), head])
+  return Buffer.concat([serializeRequest(request, request.url ?? '/', parsed, offers), head])
 }
 
 /** A complete HTTP response that refuses an upgrade. @param status such as `403 Forbidden` */
@@ -51,7 +51,7 @@ export function refusedUpgrade(status: string, message: string): string {
 }
 
 /** Serializes a request with its body, but `without` the headers that have these lower-case names. */
-export function serialized(
+export function serializeRequest(
   request: IncomingMessage,
   path: string,
   body: Buffer,

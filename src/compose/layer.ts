@@ -11,7 +11,7 @@ export interface Layer {
 }
 
 /** Applies `change` to every value in the tree. Adds the value's file and line to any error. */
-export function changed(layer: Layer, change: Rewrite): Layer {
+export function rewriteLayer(layer: Layer, change: Rewrite): Layer {
   const visit: Rewrite = (value, path) => {
     const own = located(path, layer.positions, () => change(value, path))
     if (isList(own)) return own.map((item, index) => visit(item, [...path, String(index)]))
@@ -20,6 +20,8 @@ export function changed(layer: Layer, change: Rewrite): Layer {
   return { ...layer, tree: mapValues(layer.tree, (value, key) => visit(value, [key])) }
 }
 
-export function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
-  return changed(layer, (value, path) => (value === null ? null : (rules.at(path)?.(value, path) ?? value)))
+export function applyRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
+  return rewriteLayer(layer, (value, path) =>
+    value === null ? null : (rules.at(path)?.(value, path) ?? value),
+  )
 }

@@ -1,5 +1,5 @@
 import { completeModel } from './complete.js'
-import { changed, changedByRules, type Layer } from './layer.js'
+import { rewriteLayer, applyRules, type Layer } from './layer.js'
 import { longForms } from './long-forms.js'
 import type { ComposeModel } from './model.js'
 import { ComposeError, Positions } from './positions.js'
@@ -31,15 +31,12 @@ export function readResolved(json: Value, stack: string): Project {
     )
   const positions = new Positions()
   const sent = Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null))
-  const written = changedByRules(changed({ tree: sent, positions, resets: [] }, unescaped), asWritten)
+  const written = applyRules(rewriteLayer({ tree: sent, positions, resets: [] }, unescaped), asWritten)
   checkProject(written, resolvedSchema())
   if (sent['services'] === undefined)
     throw new ComposeError('is required', ['services'], undefined, 'missing')
   const warnings: string[] = []
-  const { tree } = [longForms, withoutMachine, renaming(written, stack, warnings)].reduce(
-    changedByRules,
-    written,
-  )
+  const { tree } = [longForms, withoutMachine, renaming(written, stack, warnings)].reduce(applyRules, written)
   const complete = completeModel(tree, stack)
   // Compose leaves out the services of inactive profiles, but not the optional dependencies on them.
   const optional = Object.values(complete.services)

@@ -27,7 +27,7 @@ const maxSourcesLength = 3000
  * data remains.
  * @param specs the services as the Compose files describe them.
  */
-export async function knownServices(
+export async function fetchKnownServices(
   api: DockerClient,
   project: Project,
   specs: readonly ServiceSpec[],

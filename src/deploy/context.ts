@@ -7,7 +7,7 @@ import type { Unused } from '../compose/stack/adapt/index.js'
 import type { DockerClient } from '../client/client.js'
 import type { PortOwners } from '../compose/stack/report.js'
 import { call } from '../routes/call.js'
-import { knownServices, type KnownServices, type UserFiles } from './bind-facts.js'
+import { fetchKnownServices, type KnownServices, type UserFiles } from './bind-facts.js'
 import type { ImageUser, ManagerImages } from './manager-images.js'
 import type { Wording } from './wording.js'
 
@@ -69,7 +69,10 @@ export interface DeployContext extends Preparation {
 export async function readContext(preparation: Preparation): Promise<DeployContext> {
   const { api, project, files, warn } = preparation
   const { unused, ...written } = toStack(project, files.readFile, await portOwners(preparation))
-  const [known, swarm] = await Promise.all([knownServices(api, project, written.services), readNodeInfo(api)])
+  const [known, swarm] = await Promise.all([
+    fetchKnownServices(api, project, written.services),
+    readNodeInfo(api),
+  ])
   for (const key of unused) warn(unusedText(key))
   return {
     ...preparation,

@@ -61,7 +61,10 @@ export function firstDraft({ written, options }: DeployContext): StackDraft {
   }
 }
 
-export function edited(draft: StackDraft, { notes = [], warnings = [], ...fields }: DraftEdit): StackDraft {
+export function applyEdit(
+  draft: StackDraft,
+  { notes = [], warnings = [], ...fields }: DraftEdit,
+): StackDraft {
   return {
     ...draft,
     ...fields,
@@ -71,7 +74,7 @@ export function edited(draft: StackDraft, { notes = [], warnings = [], ...fields
 }
 
 /** Returns the stack that the swarm receives for a draft. */
-export function draftedStack(
+export function buildStack(
   { services, secrets, configs, dataNodes }: StackDraft,
   { written, current, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
@@ -123,7 +126,7 @@ export function dryRun(draft: StackDraft, context: DeployContext): Promise<Deplo
   return call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: project.model.name,
     query: stackQuery(options.prune, dataMounts),
-    json: draftedStack({ ...draft, services: draft.services.map(withoutUnmountedData) }, context),
+    json: buildStack({ ...draft, services: draft.services.map(withoutUnmountedData) }, context),
   })
 }
 

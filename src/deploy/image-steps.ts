@@ -10,7 +10,7 @@ import { asLocal, getImage, toPlatform, withImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
 import {
-  afterRemoval,
+  planVolumesAfterRemoval,
   findAnonymousData,
   keepVolumes,
   readImageVolumes,
@@ -106,7 +106,7 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   })
   const kept = await Promise.all(conversions)
 
-  const returned = kept.map(({ spec }) => afterRemoval(spec, findPrevious(spec)))
+  const returned = kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec)))
   return {
     services: kept.map(({ spec }) => spec),
     notes: kept.flatMap(({ notes }) => notes),

@@ -181,7 +181,7 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageV
  * has dropped its `VOLUME`.
  * @param spec from `keepVolumes`.
  */
-export function afterRemoval(
+export function planVolumesAfterRemoval(
   spec: ServiceSpec,
   before: DeployedService | undefined,
 ): { readonly leaveData: readonly string[]; readonly warnings: readonly string[] } {

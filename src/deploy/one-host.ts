@@ -31,7 +31,7 @@ const pinTo = (nodeId: string) => `node.id==${nodeId}`
  * @param deployed the stack's current services. If they are already pinned, they keep their node.
  * @param nodeId the manager that receives the deployment.
  */
-export function onOneHost(
+export function pinToOneHost(
   services: readonly ServiceSpec[],
   deployed: readonly DeployedService[],
   nodeId: string,

@@ -1,6 +1,6 @@
 import type { Stack } from '../compose/stack/stack.js'
 import { readContext, type Preparation } from './context.js'
-import { draftedStack, edited, firstDraft, type DeployStep, type StackDraft } from './draft.js'
+import { buildStack, applyEdit, firstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
 import * as stack from './stack-steps.js'
 
@@ -33,6 +33,6 @@ export async function prepareStack(
 ): Promise<{ readonly stack: Omit<Stack, 'unused'>; readonly draft: StackDraft }> {
   const context = await readContext(preparation)
   let draft = firstDraft(context)
-  for (const step of steps) draft = edited(draft, (await step(draft, context)) ?? {})
-  return { stack: draftedStack(draft, context), draft }
+  for (const step of steps) draft = applyEdit(draft, (await step(draft, context)) ?? {})
+  return { stack: buildStack(draft, context), draft }
 }

@@ -5,7 +5,7 @@ import { isDiscoverable, readsSocket } from './one-host.js'
 
 /**
  * Warns if a proxy and the services that it may discover belong to different stacks. The engine's socket lists only
- * the containers of one node, and `onOneHost` keeps only one stack's services together.
+ * the containers of one node, and `pinToOneHost` keeps only one stack's services together.
  * @param own the services of the stack.
  * @param deployed all services of the swarm. They refer to networks by ID.
  * @returns at most one warning.

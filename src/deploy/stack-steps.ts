@@ -4,7 +4,7 @@ import { isPinnedToHost } from '../model/placement/pins.js'
 import { siteSecrets } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
-import { servicesWithFoundData } from '../compose/files/found-data.js'
+import { findServicesWithData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { deployedDataMounts } from '../compose/stack/local-data.js'
@@ -13,7 +13,7 @@ import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
-import { isDiscoverable, onOneHost, readsSocket, withoutDataPins } from './one-host.js'
+import { isDiscoverable, pinToOneHost, readsSocket, withoutDataPins } from './one-host.js'
 import { proxyWarnings } from './proxies.js'
 
 export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
@@ -37,8 +37,8 @@ export const checkVolumes: DeployStep = async ({ services }, { api, project, cur
 
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   const { known, managerId, isOneHost } = context
-  const withExistingData = await servicesWithFoundData(services, managerId, planFiles(context))
-  const placed = onOneHost(services, [...known.deployed, ...withExistingData], managerId)
+  const withExistingData = await findServicesWithData(services, managerId, planFiles(context))
+  const placed = pinToOneHost(services, [...known.deployed, ...withExistingData], managerId)
   return isOneHost ? { ...placed, notes: [] } : placed
 }
 

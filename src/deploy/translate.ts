@@ -73,7 +73,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
   const isKept = Buffer.byteLength(model) <= maxModelBytes
   if (!isKept) warnings.push(`the model exceeds ${maxModelBytes} bytes, so you cannot read it back`)
   return {
-    specs: encoded(stack, limits),
+    specs: encodeSpecs(stack, limits),
     model: isKept ? model : undefined,
     paths,
     notes: draft.notes,
@@ -104,7 +104,7 @@ class ManagerClient extends DockerClient {
 
 function transportOver(ask: Ask, limits: TranslationJob['limits']): ApiTransport {
   const call: ApiTransport['call'] = async ({ method, path, headers, body }, signal) => {
-    const json = body === undefined ? undefined : encoded(body, limits)
+    const json = body === undefined ? undefined : encodeSpecs(body, limits)
     const asked = ask({
       method,
       path,
@@ -123,7 +123,7 @@ function transportOver(ask: Ask, limits: TranslationJob['limits']): ApiTransport
 }
 
 /** @throws {SwarmError} InvalidArgument if the specs exceed the limits. skepd then never has to read them. */
-function encoded(specs: unknown, { bytes, values }: TranslationJob['limits']): Buffer {
+function encodeSpecs(specs: unknown, { bytes, values }: TranslationJob['limits']): Buffer {
   const json = Buffer.from(JSON.stringify(specs))
   const counter = new JsonValueCounter()
   counter.add(json)

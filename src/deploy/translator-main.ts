@@ -27,7 +27,7 @@ function ask(question: TranslatorQuestion): Promise<EngineResponse> {
 const most = { remarks: 200, characters: 2000 }
 
 /** Leaves out the middle, because a remark starts with its key and ends with its reason. */
-function clipped(text: string): string {
+function clip(text: string): string {
   const half = most.characters / 2
   return text.length <= most.characters ? text : `${text.slice(0, half)}…${text.slice(-half)}`
 }
@@ -38,22 +38,22 @@ function withShortRemarks({ notes, warnings, ...rest }: Translation): Translatio
     ...rest,
     notes: notes
       .slice(0, most.remarks)
-      .map(({ serviceName, text }) => ({ serviceName: clipped(serviceName), text: clipped(text) })),
+      .map(({ serviceName, text }) => ({ serviceName: clip(serviceName), text: clip(text) })),
     warnings: [
-      ...warnings.slice(0, most.remarks).map(clipped),
+      ...warnings.slice(0, most.remarks).map(clip),
       ...(omitted > 0 ? [`${omitted} more warnings are left out`] : []),
     ],
   }
 }
 
 function toRefusal(error: unknown): Pick<SwarmError, 'code' | 'message' | 'details'> {
-  const message = clipped(errorText(error))
+  const message = clip(errorText(error))
   if (error instanceof SwarmError) return { code: error.code, message, details: error.details }
   if (!(error instanceof ComposeError)) return { code: 'Internal', message, details: {} }
   return {
     code: 'InvalidArgument',
     message,
-    details: { reason: error.reason, field: clipped(error.path.join('.')) },
+    details: { reason: error.reason, field: clip(error.path.join('.')) },
   }
 }
 

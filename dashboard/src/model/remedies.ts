@@ -13,7 +13,7 @@ export type PlacementRemedy =
  * obstacles.
  * @param waiting the number of the service's tasks that have no node.
  */
-export function remedies(
+export function suggestRemedies(
   { nodes }: Pick<Explanation, 'nodes'>,
   service: Pick<Service, 'Spec'>,
   findNode: (id: string) => Node | undefined,

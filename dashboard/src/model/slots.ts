@@ -66,7 +66,7 @@ export function isInCrashLoop({ current, earlier }: Slot, state: StateName | und
 }
 
 /** Returns the task that failed most recently. For a service that is not a job, an exit with code 0 counts too. */
-export function lastDeath(tasks: readonly Task[], mode: Service['Spec']['Mode']): Task | undefined {
+export function findLastCrash(tasks: readonly Task[], mode: Service['Spec']['Mode']): Task | undefined {
   const isServer = (mode?.ReplicatedJob ?? mode?.GlobalJob) === undefined
   return tasks
     .filter(({ Status }) => hasFailed(Status.State) || (Status.State === 'complete' && isServer))

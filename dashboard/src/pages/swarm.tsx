@@ -9,7 +9,7 @@ import { useLoaded } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
 import { count } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
-import { aimedText, Command } from '../parts/copy.js'
+import { addTargetFlags, Command } from '../parts/copy.js'
 import { ask, mayAdminister } from '../parts/dialog.js'
 import { Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
@@ -121,7 +121,7 @@ const findingColumns: readonly Column<Examined>[] = [
     cell: ({ measured, fix }) => (
       <>
         {measured}
-        {fix !== '' && <div class="quiet">{aimedText(fix)}</div>}
+        {fix !== '' && <div class="quiet">{addTargetFlags(fix)}</div>}
       </>
     ),
   },

@@ -3,7 +3,7 @@ import { tables } from '../api/live.js'
 import type { ServiceState } from '../api/types.js'
 import { count, shortImage } from '../model/format.js'
 import { isSettled } from '../model/marks.js'
-import { aimedText } from './copy.js'
+import { addTargetFlags } from './copy.js'
 import { LatestDeployment } from './deployments.js'
 import { Filter, matchesFilter } from './filter.js'
 import { First, StackLink } from './layout.js'
@@ -68,7 +68,7 @@ export function Applications() {
         <div class="card empty">
           <strong>Nothing is deployed yet</strong>
           <p class="quiet">
-            Run <code>{aimedText('skep deploy')}</code> in the directory of a Compose file.
+            Run <code>{addTargetFlags('skep deploy')}</code> in the directory of a Compose file.
           </p>
         </div>
       )}

@@ -6,12 +6,12 @@ const shownMs = 1500
 const target = decodeURIComponent(document.documentElement.dataset['target'] ?? '')
 
 /** Adds flags such as `--context prod` to the commands in a text, if `skep ui` has passed any to the page. */
-export const aimedText = (text: string): string =>
+export const addTargetFlags = (text: string): string =>
   target === '' ? text : aimed(text, JSON.parse(target) as TargetFlags)
 
 /** Shows an equivalent terminal command, with a button to copy it. */
 export function Command({ words, label = 'Copy' }: { readonly words: Argv; readonly label?: string }) {
-  const text = aimedText(commandLine(words))
+  const text = addTargetFlags(commandLine(words))
   const [isCopied, setCopied] = useState(false)
   const copy = async () => {
     await navigator.clipboard.writeText(text)

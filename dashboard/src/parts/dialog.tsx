@@ -6,7 +6,7 @@ import { ApiError } from '../api/http.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { actionCount, useLoaded } from '../api/use.js'
 import { Changes, Effects, ObjectChanges } from './changes.js'
-import { aimedText, Command } from './copy.js'
+import { addTargetFlags, Command } from './copy.js'
 import { Await } from './layout.js'
 import { isAdministrator, isViewer, user } from '../api/user.js'
 import type { ServiceEffect } from '../../../src/model/stacks/effects.js'
@@ -222,7 +222,7 @@ function Outcome({ changes = [], objects = [], effects, notes = [], warnings = [
       {notes.length > 0 && (
         <ul class="notes">
           {notes.map((note) => (
-            <li key={note}>{aimedText(note)}</li>
+            <li key={note}>{addTargetFlags(note)}</li>
           ))}
         </ul>
       )}
@@ -239,5 +239,5 @@ function Outcome({ changes = [], objects = [], effects, notes = [], warnings = [
 /** A lost connection does not prove that the daemon has done nothing. `skep ui` reports one with 502. */
 function failureText(error: unknown): string {
   const isUncertain = error instanceof ApiError && [0, 502].includes(error.status)
-  return `${isUncertain ? 'The outcome is unknown' : 'This has failed'}: ${aimedText((error as Error).message)}`
+  return `${isUncertain ? 'The outcome is unknown' : 'This has failed'}: ${addTargetFlags((error as Error).message)}`
 }

@@ -5,7 +5,7 @@ import { tables } from '../api/live.js'
 import { readLogs } from '../api/logs.js'
 import type { ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
-import { lastDeath } from '../model/slots.js'
+import { findLastCrash } from '../model/slots.js'
 import { Ago, Await } from './layout.js'
 
 const tail = 10
@@ -16,7 +16,7 @@ export function LastLines({ serviceId, state, firstFailure }: ServiceState) {
     return (
       <Excerpt event="The first task failed" time={firstFailure.endedAt} lines={firstFailure.lastLines} />
     )
-  const task = lastDeath(
+  const task = findLastCrash(
     tasksByService.value.get(serviceId) ?? [],
     tables.service.value.get(serviceId)?.Spec.Mode,
   )

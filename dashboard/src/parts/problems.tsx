@@ -9,7 +9,7 @@ import { isBookkeeping } from '../model/changes.js'
 import { group } from '../model/group.js'
 import { isSettled, markOfState, stateWord } from '../model/marks.js'
 import { Changes } from './changes.js'
-import { aimedText, Command } from './copy.js'
+import { addTargetFlags, Command } from './copy.js'
 import { ActionButton, mayAct, mayAdminister, type Action } from './dialog.js'
 import { LogsButton } from './drawer.js'
 import { LastLines } from './last-lines.js'
@@ -44,7 +44,7 @@ export function Problems({ matches = () => true }: { readonly matches?: (finding
     ...warnings.filter(matches).map(({ text }) => (
       <li key={text}>
         <State mark="wait">warning</State>
-        <span>{aimedText(text)}</span>
+        <span>{addTargetFlags(text)}</span>
       </li>
     )),
   ]
@@ -105,14 +105,14 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
         {state ? (
           <Unsettled {...state} />
         ) : kind === 'deployment' ? (
-          <p class="headline">{aimedText(text)}.</p>
+          <p class="headline">{addTargetFlags(text)}.</p>
         ) : (
-          <p>{aimedText(text)}</p>
+          <p>{addTargetFlags(text)}</p>
         )}
         {blocked.length > 0 && (
           <ul class="blocked">
             {blocked.map((problem) => (
-              <li key={problem.id}>{aimedText(problem.text)}</li>
+              <li key={problem.id}>{addTargetFlags(problem.text)}</li>
             ))}
           </ul>
         )}
@@ -157,7 +157,7 @@ function RemedyList({ remedies }: { readonly remedies: readonly Remedy[] }) {
     <>
       {remedies.map(({ text, command }) => (
         <div key={text} class="remedy">
-          {aimedText(text)}
+          {addTargetFlags(text)}
           {command !== undefined && <Command words={command} />}
         </div>
       ))}
@@ -185,7 +185,7 @@ function Unsettled(service: ServiceState) {
           </span>
         )}
       </div>
-      <p>{aimedText(reason)}</p>
+      <p>{addTargetFlags(reason)}</p>
       {last !== undefined && (
         <div class="last">
           <span class="quiet">

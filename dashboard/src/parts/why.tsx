@@ -6,8 +6,8 @@ import { tables } from '../api/live.js'
 import type { NodeVerdict, ResourceUse, Revision, Service, ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { ago, bytes, cpus } from '../model/format.js'
-import { remedies, type PlacementRemedy } from '../model/remedies.js'
-import { lastDeath, type Slot } from '../model/slots.js'
+import { suggestRemedies, type PlacementRemedy } from '../model/remedies.js'
+import { findLastCrash, type Slot } from '../model/slots.js'
 import { Changes } from './changes.js'
 import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
 import { MarkIcon } from './mark.js'
@@ -28,7 +28,7 @@ export function Why({ service, revisions, state, slots }: WhyProps) {
   const withoutNode = slots.filter(({ current }) => current.NodeID === undefined)
   const waiting = withoutNode[0]?.current
   const attempts = slots.flatMap(({ current, earlier }) => [current, ...earlier])
-  const last = lastDeath(attempts, service.Spec.Mode)
+  const last = findLastCrash(attempts, service.Spec.Mode)
   return (
     <section class="card" aria-labelledby="why">
       <h2 id="why">{state.state === 'updating' ? 'Progress' : 'Why'}</h2>
@@ -76,7 +76,7 @@ function Placement({ service, task, count }: PlacementProps) {
   const { data, error } = useLoaded(key, () => call('GET /skep/v1/tasks/{id}/explain', { id: task.ID }))
   if (error !== undefined) return <p class="error">{error}</p>
   if (data === undefined) return <p class="quiet">Asking each node…</p>
-  const help = remedies(data, service, (id) => tables.node.value.get(id), count)
+  const help = suggestRemedies(data, service, (id) => tables.node.value.get(id), count)
   return (
     <>
       {help.length > 0 && (

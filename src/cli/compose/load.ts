@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import type { ReadFile } from '../../compose/project.js'
-import { type Layer, changed, changedByRules } from '../../compose/layer.js'
+import { type Layer, rewriteLayer, applyRules } from '../../compose/layer.js'
 import {
   asMapping,
   isList,
@@ -52,8 +52,8 @@ export function loadFiles(files: readonly string[], context: LoadContext): Layer
     merged = mergeLayers(merged, complete, context)
     checkProject(merged)
   }
-  const withPaths = changedByRules(merged, defaultPaths(context.directory))
-  return changedByRules(withPaths, fromVariables(context.environment))
+  const withPaths = applyRules(merged, defaultPaths(context.directory))
+  return applyRules(withPaths, fromVariables(context.environment))
 }
 
 /** Returns a layer for each YAML document of a file: interpolated, validated, in long syntax and with absolute paths. */
@@ -68,13 +68,13 @@ function loadDocuments(
     warn(`variable ${name} is not set: ${file} gets an empty text in its place`)
 
   return parseDocuments(file, content.toString('utf8'), warn).map((written) => {
-    const layer = changed(written, (value) =>
+    const layer = rewriteLayer(written, (value) =>
       typeof value === 'string' ? interpolate(value, lookup, warnOfUnset) : value,
     )
     checkFile(layer)
-    const long = changedByRules(layer, longForms)
+    const long = applyRules(layer, longForms)
     warnOfCutCommands(layer, warn)
-    return changedByRules(long, absolutePaths(directory, environment['HOME']))
+    return applyRules(long, absolutePaths(directory, environment['HOME']))
   })
 }
 
@@ -186,7 +186,7 @@ function loadExtendedFile(file: string, context: LoadContext): Layer {
   for (const document of loadDocuments(file, { ...context, directory: posix.dirname(file) })) {
     layer = mergeLayers(layer, document, context)
   }
-  return changedByRules(layer, extendedDefaults)
+  return applyRules(layer, extendedDefaults)
 }
 
 /** Resolves `include`. The file's own definitions override the included ones. */

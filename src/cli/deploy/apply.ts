@@ -18,7 +18,7 @@ import { follow, type Followed, type Result } from './follow.js'
 import { ServiceDisplay } from './progress.js'
 import { type DeployTimeout, isInterruption, newRetries, OutOfTime } from './timeout.js'
 import { registryHeaders } from './registry-headers.js'
-import { briefPlan, hasChanges, planText } from './text.js'
+import { shortenPlan, hasChanges, planText } from './text.js'
 import { newNotes } from '../../compose/service-note.js'
 import type { Deployments } from './history.js'
 
@@ -126,7 +126,7 @@ export async function applyStack(
   if (options.dryRun && options.format === 'json') {
     console.log(JSON.stringify(plan, undefined, 2))
   } else {
-    const text = planText(options.dryRun ? plan : briefPlan(plan, calls.services), shipped)
+    const text = planText(options.dryRun ? plan : shortenPlan(plan, calls.services), shipped)
     if (text !== '') console.log(text)
   }
   if (options.dryRun) return hasChanges(plan) ? exitCodes.changes : 0

@@ -2,7 +2,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImageInspect } from '../../client/responses.js'
-import { findBases, mergedBuilds, type ImageBuild } from '../compose/builds/builds.js'
+import { findBases, mergeBuilds, type ImageBuild } from '../compose/builds/builds.js'
 import { env } from '../env.js'
 import { readIfThere } from '../files.js'
 import { announce, secondsText } from '../progress-view.js'
@@ -69,7 +69,7 @@ export class Builder implements ImageBuilder {
    */
   async build(): Promise<void> {
     this.#checkTools()
-    const builds = mergedBuilds(this.#builds)
+    const builds = mergeBuilds(this.#builds)
     const remember = async (tag: string) => this.#formerIds.set(tag, (await this.#images.find(tag))?.Id)
     await Promise.all(builds.flatMap(({ tags }) => tags).map(remember))
     const planned = builds.map(

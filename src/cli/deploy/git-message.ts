@@ -58,7 +58,7 @@ async function hasChanges(directory: string): Promise<boolean> {
  * Returns the commit in a message from `gitMessage`, if the directory's history lacks it. Returns undefined for a shallow
  * clone, whose history is incomplete anyway.
  */
-export async function missingCommit(directory: string, message = ''): Promise<string | undefined> {
+export async function findMissingCommit(directory: string, message = ''): Promise<string | undefined> {
   const [, commit] = /^([\da-f]{7,})(?:-dirty)? /.exec(message) ?? []
   if (commit === undefined) return undefined
   const isShallow = await git(directory, ['rev-parse', '--is-shallow-repository']).catch(() => undefined)

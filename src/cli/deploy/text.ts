@@ -16,7 +16,7 @@ export function hasChanges({ changes }: DeployPlan): boolean {
  * Shortens a plan that is about to be applied. It omits what the following output shows anyway: the progress display
  * names each service, and the last line gives the release and the measured downtime.
  */
-export function briefPlan(plan: DeployPlan, specs: readonly ServiceSpec[]): DeployPlan {
+export function shortenPlan(plan: DeployPlan, specs: readonly ServiceSpec[]): DeployPlan {
   const changes: DeployPlan['changes'][number][] = []
   for (const change of plan.changes) {
     const spec = specs.find(({ Name }) => Name === change.name)

@@ -10,7 +10,7 @@ import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
 import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumber } from '../flags.js'
 import { mustMeanStack } from '../names/declarations.js'
 import { findService, listServices, stackHere } from '../names/index.js'
-import { fullMount, listNamedObjects } from '../names/resolve.js'
+import { expandMount, listNamedObjects } from '../names/resolve.js'
 import { getTarget } from '../target.js'
 import type { SpecsHistory } from '../../routes/schema/types.js'
 
@@ -115,5 +115,5 @@ async function expandMounts(api: DaemonClient, scope: string, mounts: readonly s
   if (mounts === undefined) return undefined
   const services = listNamedObjects(await listServices(api))
   const stack = services.find(({ name }) => name === scope)?.stack ?? scope
-  return mounts.map((mount) => fullMount(services, stack, mount))
+  return mounts.map((mount) => expandMount(services, stack, mount))
 }

@@ -16,7 +16,7 @@ import { joinSwarm } from './join.js'
 import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
 import { sshHost, type SshHost } from './ssh-host.js'
-import { managersOfContext, survivorsAmong } from './survivors.js'
+import { managersOfContext, findSurvivors } from './survivors.js'
 import {
   awaitNode,
   chooseDemoted,
@@ -119,7 +119,7 @@ export class HostAdder {
         )
       if (!isReadOnly) return input
     } else if (newContext === undefined) {
-      const [survivor] = await survivorsAmong(managersOfContext(context))
+      const [survivor] = await findSurvivors(managersOfContext(context))
       if (survivor !== undefined)
         throw new Error(
           `nothing has changed, because the swarm of the context "${context}" still runs on ${survivor}. See "If an old host still runs" in docs/backups.md. To restore another swarm, add --context NAME`,

@@ -3,7 +3,7 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'
 import { call } from '../../routes/call.js'
-import { awaitNoLack, type NodeInventory } from './swarm.js'
+import { pollUntilReady, type NodeInventory } from './swarm.js'
 
 const joinShape = new Shape(
   Type.Object({
@@ -53,7 +53,7 @@ export async function joinSwarm(
 
   // The manager has admitted the host, which is only slow.
   try {
-    await awaitNoLack(async () => {
+    await pollUntilReady(async () => {
       const { LocalNodeState, Error: reason } = await readJoin()
       return LocalNodeState === 'pending' ? reason || 'the node has not connected' : undefined
     })

@@ -48,19 +48,19 @@ function findDefaultPackages(): readonly PackageFile[] {
 
 /** @param path a package, or a directory of packages. */
 function listPackages(path: string): readonly PackageFile[] {
-  if (!statSync(path).isDirectory()) return packagesAmong([path])
-  return packagesAmong(readdirSync(path).map((name) => join(path, name)))
+  if (!statSync(path).isDirectory()) return parsePackageNames([path])
+  return parsePackageNames(readdirSync(path).map((name) => join(path, name)))
 }
 
 function listBuildablePackages(source: string | undefined): readonly PackageFile[] {
   if (source === undefined || !existsSync(join(source, '.git'))) return []
   const version = packageVersion().replace('-', '~')
   const names = ['amd64', 'arm64'].map((architecture) => `skep_${version}_${architecture}.deb`)
-  return packagesAmong(names).map((file) => ({ ...file, source }))
+  return parsePackageNames(names).map((file) => ({ ...file, source }))
 }
 
 /** Parses file names such as `skep_0.1.0_amd64.deb`, and skips those that are not Skep's packages. */
-export function packagesAmong(paths: readonly string[]): readonly PackageFile[] {
+export function parsePackageNames(paths: readonly string[]): readonly PackageFile[] {
   const patterns = { deb: /^skep_(\d[\w.~+-]*)_(\w+)\.deb$/, rpm: /^skep-(\d[\w.~+]*)-\d+\.(\w+)\.rpm$/ }
   const packages: PackageFile[] = []
   for (const path of paths) {

@@ -18,8 +18,8 @@ import { pinImage } from '../deploy/pin-image.js'
 import { fetchNodeId, saveContext } from './context.js'
 import type { HostInventory } from './facts.js'
 import type { SshHost } from './ssh-host.js'
-import { survivorsAmong } from './survivors.js'
-import { awaitNode, awaitNoLack, examineSwarm, sshLabel, updateNode } from './swarm.js'
+import { findSurvivors } from './survivors.js'
+import { awaitNode, pollUntilReady, examineSwarm, sshLabel, updateNode } from './swarm.js'
 
 export type TargetAccess = Pick<BackupTarget, 'url' | 'key' | 'credentials'>
 
@@ -64,14 +64,14 @@ export async function replaceLostNodes(
     )
   await awaitNode(api, nodeId)
   // Workers return by themselves if the manager has its old address.
-  await awaitNoLack(async () => {
+  await pollUntilReady(async () => {
     const nodes = await call(api, 'GET /nodes')
     const undecided = nodes.find(({ Status }) => !['ready', 'down'].includes(Status.State))
     return undecided && `${undecided.Description.Hostname} is neither ready nor down`
   })
   const { nodes } = await examineSwarm(api)
   const lost = nodes.filter(({ isUp }) => !isUp)
-  const survivors = await survivorsAmong([...nodes.filter(({ id }) => id === nodeId), ...lost], api)
+  const survivors = await findSurvivors([...nodes.filter(({ id }) => id === nodeId), ...lost], api)
   if (survivors.length > 0)
     throw new Error(
       `the old swarm still runs on ${survivors.join(', ')}, where its data may be newer than the backups. Shut that down, and run this command again. To keep that data, see "If an old host still runs" in docs/backups.md`,
@@ -135,7 +135,7 @@ export async function reportRebuild(
   console.log(`\n${dnsChanges}\n`)
 
   if (waits)
-    await awaitNoLack(async () => {
+    await pollUntilReady(async () => {
       const current = await readStatus()
       const busy = current.services.find(({ state }) => state === 'pending' || state === 'updating')
       return busy && `${busy.serviceName} does not run yet: ${busy.reason}`

@@ -36,7 +36,7 @@ async function fetchIdentity(api: DaemonClient) {
  *   check, which skips the hosts whose state is unclear.
  * @throws {Error} if a host's state is unclear, and the user does not confirm that it is gone.
  */
-export async function survivorsAmong(
+export async function findSurvivors(
   nodes: readonly KnownNode[],
   restored?: DaemonClient,
 ): Promise<readonly string[]> {

@@ -97,11 +97,11 @@ function getRole({ Spec, Description, ManagerStatus }: NodeResponse): NodeInvent
  * @throws {Error} with that text, if it lasts too long.
  */
 export function awaitSwarm(manager: Api, lack: (swarm: SwarmInventory) => string | undefined): Promise<void> {
-  return awaitNoLack(() => examineSwarm(manager).then(lack))
+  return pollUntilReady(() => examineSwarm(manager).then(lack))
 }
 
 /** Like `awaitSwarm`, for a caller that reads its own facts. */
-export async function awaitNoLack(lack: () => Promise<string | undefined>): Promise<void> {
+export async function pollUntilReady(lack: () => Promise<string | undefined>): Promise<void> {
   for (const untilMs = env.monotonicMs() + waitTimeoutMs; ; await pause(pollMs)) {
     const reason = await lack().catch(errorText)
     if (reason === undefined) return

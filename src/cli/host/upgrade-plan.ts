@@ -85,7 +85,7 @@ function findUpgradeBlocker({ nodes, problems }: SwarmInventory): string | undef
 }
 
 /** Says what must still happen after a node's upgrade, before the next one may begin. */
-export function lackAfter(nodeId: string, release: string, swarm: SwarmInventory): string | undefined {
+export function whyNotUpgraded(nodeId: string, release: string, swarm: SwarmInventory): string | undefined {
   const node = swarm.nodes.find(({ id }) => id === nodeId)
   return node?.isUp === true && node.release === release
     ? findUpgradeBlocker(swarm)

@@ -9,13 +9,16 @@ import { parseTime } from '../../model/text/time.js'
 import { call, type Api } from '../../routes/call.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import type { PlannedChange } from '../../routes/schema/types.js'
-import { missingCommit } from '../deploy/git-message.js'
+import { findMissingCommit } from '../deploy/git-message.js'
 import type { Deployments } from '../deploy/history.js'
 
 /** Returns a warning if the checkout lacks the Git commit of the latest deployment. */
-export async function lagInGit(directory: string, deployments: Deployments): Promise<string | undefined> {
+export async function describeGitLag(
+  directory: string,
+  deployments: Deployments,
+): Promise<string | undefined> {
   const latest = deployments.find(({ author }) => author)
-  const commit = await missingCommit(directory, latest?.message)
+  const commit = await findMissingCommit(directory, latest?.message)
   if (commit === undefined) return undefined
   return `this checkout lacks the deployed commit ${commit}`
 }
@@ -55,7 +58,7 @@ function readChangeTimeMs(path: string): number {
 }
 
 /** Returns the versioned name that a plan gives to a config or secret. `base` is the name without the version. */
-export function plannedName(changes: readonly PlannedChange[], kind: 'config' | 'secret', base?: string) {
+export function findPlannedName(changes: readonly PlannedChange[], kind: 'config' | 'secret', base?: string) {
   return changes.find(
     (change) => change.kind === kind && change.action !== 'remove' && isVersionOf(change.name, base),
   )?.name
@@ -65,7 +68,7 @@ export function plannedName(changes: readonly PlannedChange[], kind: 'config' | 
  * Creates the planned configs and secrets that a spec refers to. The next deployment reuses or removes them.
  * @returns the spec with their IDs and full names.
  */
-export async function withStoredFiles(
+export async function storeFiles(
   api: Api,
   spec: ServiceSpec,
   files: Pick<Stack, 'configs' | 'secrets'>,
@@ -75,7 +78,7 @@ export async function withStoredFiles(
     const file = files[`${kind}s`].find(({ Name }) => isVersionOf(wanted, Name))
     let name = wanted
     if (file !== undefined) {
-      name = plannedName(changes, kind, file.Name) ?? wanted
+      name = findPlannedName(changes, kind, file.Name) ?? wanted
       // A conflict means that this version exists already.
       await tolerating([409], call(api, `POST /${kind}s/create`, { json: { ...file, Name: name } }))
     }

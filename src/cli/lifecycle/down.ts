@@ -23,8 +23,8 @@ import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
 import { table } from '../table.js'
 import { effectLines } from '../deploy/text.js'
-import { dependentsFirst } from './order.js'
-import { activeProject, orphansOption, select } from './select.js'
+import { sortDependentsFirst } from './order.js'
+import { loadActiveProject, orphansOption, select } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
@@ -66,7 +66,7 @@ terminal, only a full name needs --yes.`,
   .addOption(hostOption())
   .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes }) => {
     const api = connect()
-    const model = rmi && areInComposeFile(names) ? activeProject(names)?.model : undefined
+    const model = rmi && areInComposeFile(names) ? loadActiveProject(names)?.model : undefined
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
     const subjects = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
@@ -133,7 +133,7 @@ async function remove(
     deletesVolumes ? 'Remove all of this, and delete the volumes forever?' : 'Remove all of this?',
   )
 
-  for (const { kind, name: id, removal } of await dependentsFirst(api, toRemove)) {
+  for (const { kind, name: id, removal } of await sortDependentsFirst(api, toRemove)) {
     console.log(`Waiting for the containers of ${id} to stop.`)
     await stopFirst(api, { kind, name: id }, timeout)
     try {
@@ -169,7 +169,7 @@ async function findComposeVolumes(
   subjects: readonly StackOrService[],
   kinds: 'all' | 'anonymous',
 ) {
-  const project = areInComposeFile(names) ? activeProject(names) : undefined
+  const project = areInComposeFile(names) ? loadActiveProject(names) : undefined
   if (project === undefined) return undefined
   const { model, inactive } = project
   const getServiceName = (key: string) => toServiceName(model.name, key)

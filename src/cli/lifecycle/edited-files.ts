@@ -15,8 +15,8 @@ import { fetchDeployments, type Deployments } from '../deploy/history.js'
 import { readPath } from '../deploy/read-path.js'
 import { readIfThere } from '../files.js'
 import { projectHere, expandToServices, type StackOrService } from '../names/index.js'
-import { isUntouched, lagInGit, plannedName, withStoredFiles } from './checkout.js'
-import { activeProject } from './select.js'
+import { isUntouched, describeGitLag, findPlannedName, storeFiles } from './checkout.js'
+import { loadActiveProject } from './select.js'
 
 /** A file of the project, and the config or secret that carries it. */
 interface ProjectFile {
@@ -63,14 +63,14 @@ export async function applyEditedFiles(
     id: model.name,
     json: { services: [], ...byKind(files) },
   })
-  const lag = await lagInGit(directory, deployments)
+  const lag = await describeGitLag(directory, deployments)
   const heldBack = await findHeldBack(api, model.name, deployments)
   let isComplete = true
   for (const { name: id, spec } of services) {
     const edited: ProjectFile[] = []
     for (const file of files) {
       const copy = findDeployedFile(spec, file)
-      if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) continue
+      if (copy === undefined || copy === findPlannedName(changes, file.kind, file.spec.Name)) continue
       const hasCopy = (other: ServiceSpec) => other.Name === id && findDeployedFile(other, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
 
@@ -93,7 +93,7 @@ export async function applyEditedFiles(
     if (edited.length === 0) continue
 
     const { Spec, Version } = await call(api, 'GET /services/{id}', { id })
-    const json = await withStoredFiles(api, Spec, byKind(edited), changes)
+    const json = await storeFiles(api, Spec, byKind(edited), changes)
     await call(api, 'POST /services/{id}/update', { id, query: { version: Version.Index }, json })
     console.log(`${id} gets your ${edited.map(({ path }) => path).join(', ')}`)
   }
@@ -111,7 +111,7 @@ async function findHeldBack(api: Api, name: string, deployments: Deployments): P
 /** Only warns if the project does not load: a laptop that lacks CI's variables must still be able to restart a service. */
 function loadProjectIfValid(named: readonly string[]): Project | undefined {
   try {
-    return activeProject(named)
+    return loadActiveProject(named)
   } catch (error) {
     console.error(`! cannot look for edited files, so the deployed ones stay: ${errorText(error)}`)
     return undefined

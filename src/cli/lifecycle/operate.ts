@@ -7,7 +7,7 @@ import { exitCodes, followReplicas } from '../deploy/apply.js'
 import { hostOption, stopTimeoutOption } from '../flags.js'
 import { expandToServices, type StackOrService } from '../names/index.js'
 import { readStates } from '../status/states.js'
-import { dependentsFirst } from './order.js'
+import { sortDependentsFirst } from './order.js'
 import { select } from './select.js'
 import { connect } from '../target.js'
 
@@ -59,7 +59,7 @@ export async function operate(
   { stopSeconds, isNamed }: { readonly stopSeconds?: number | undefined; readonly isNamed?: boolean } = {},
 ) {
   const changed = []
-  for (const { kind, name } of await dependentsFirst(api, subjects)) {
+  for (const { kind, name } of await sortDependentsFirst(api, subjects)) {
     const request = call(api, `POST /skep/v1/${kind}s/{id}/${action}`, { id: name, query: { stopSeconds } })
     const { services } = (await tolerating(action === 'start' ? [] : [404], request)) ?? {}
     if (services === undefined) {

@@ -7,7 +7,7 @@ import { fetchDeployments } from '../deploy/history.js'
  * Puts each service before those that it depends on, and stacks last. The swarm keeps the order of `depends_on` only
  * if it gets the request for `web` before that for `db`. Then `db` stops after `web`, and `web` starts after `db`.
  */
-export async function dependentsFirst<S extends StackOrService>(
+export async function sortDependentsFirst<S extends StackOrService>(
   api: Api,
   subjects: readonly S[],
 ): Promise<readonly S[]> {

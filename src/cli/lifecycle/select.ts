@@ -23,7 +23,7 @@ export async function select(
   const named = await Promise.all(names.map((name) => find(api, name).catch(skipUndeployed)))
   const subjects = named.flat()
 
-  const project = removeOrphans ? activeProject() : undefined
+  const project = removeOrphans ? loadActiveProject() : undefined
   if (project !== undefined) {
     const deployed = await listDeployedServices(api, project)
     subjects.push(...deployed.filter(({ role }) => role === 'orphan'))
@@ -57,7 +57,7 @@ function skipUndeployed(error: unknown): readonly StackOrService[] {
 /** Selects the whole stack. If it has orphans or services of an inactive profile, selects only the other services. */
 async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly StackOrService[]> {
   const stack = stackHere()
-  const project = activeProject()
+  const project = loadActiveProject()
   if (project === undefined) return [{ kind: 'stack', name: stack }]
   const takesOrphans = removeOrphans || removesOrphans(project)
   const deployed = await listDeployedServices(api, project)
@@ -77,7 +77,7 @@ async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly
  * @param override the content of an additional Compose file. Variables in it are not interpolated.
  * @throws {Error} if the Compose file is invalid, because the project's services are then unknown.
  */
-export function activeProject(named: readonly string[] = [], override?: object): Project | undefined {
+export function loadActiveProject(named: readonly string[] = [], override?: object): Project | undefined {
   try {
     const source = { ...locateHere(), named }
     if (override === undefined) return loadProject(source)

@@ -8,7 +8,7 @@ import { getStackName, buildStackFilter } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import {
-  dataNamed,
+  resolveDataName,
   didYouMean,
   resolveName,
   listNamedObjects,
@@ -223,7 +223,7 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
   }
 
   const others = otherNames.map((name): NamedObject => ({ kind: 'data', name, services: [], data: [name] }))
-  return names.map((name) => dataNamed([...mounted, ...others], name, projectHere()))
+  return names.map((name) => resolveDataName([...mounted, ...others], name, projectHere()))
 }
 
 /** Like `findData`, for a command that must change only one volume or path. Returns an absolute path as it is. */

@@ -145,7 +145,7 @@ export function resolveName(
  * @throws {UnknownName}
  * @throws {Error} if the name has no data, or has several meanings with different data.
  */
-export function dataNamed(
+export function resolveDataName(
   objects: readonly NamedObject[],
   wanted: string,
   here: CurrentProject | undefined,
@@ -170,7 +170,7 @@ export function dataNamed(
  * Expands the short names in `SERVICE:PATH`: `db:./data:ro` becomes, for example, `shop_db:/srv/shop/data:ro`. A part
  * that is not a short name in `stack` stays unchanged.
  */
-export function fullMount(objects: readonly NamedObject[], stack: string, mount: string): string {
+export function expandMount(objects: readonly NamedObject[], stack: string, mount: string): string {
   const [key = '', ...rest] = mount.split(':')
   const inStack = objects.filter((object) => object.stack === stack)
   const exists = (name: string) => inStack.some((object) => object.kind === 'service' && object.name === name)
@@ -187,10 +187,10 @@ export function fullMount(objects: readonly NamedObject[], stack: string, mount:
  * Expands the short names in a grant `mount=SERVICE:PATH`. Returns any other grant unchanged.
  * @throws {UnknownName} if the grant could never apply to a service of `stack`.
  */
-export function fullGrant(objects: readonly NamedObject[], stack: string, grant: string): string {
+export function expandGrant(objects: readonly NamedObject[], stack: string, grant: string): string {
   const [wanted] = grantsOfKind([grant], 'mount')
   if (wanted === undefined) return grant
-  const mount = fullMount(objects, stack, wanted)
+  const mount = expandMount(objects, stack, wanted)
   if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
   throw new UnknownName(
     `${grant} names no service and directory of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH:ro`,

@@ -21,7 +21,7 @@ import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
-import { activeProject } from '../lifecycle/select.js'
+import { loadActiveProject } from '../lifecycle/select.js'
 import { declarationHere } from '../names/declarations.js'
 import { findService, projectHere, stackHere } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
@@ -85,7 +85,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     const run = (service: KnownService) => runOneOff(api, service, overrides, options)
 
     const project = isInFile
-      ? activeProject([wanted], volume && buildMountOverride(wanted, volume))
+      ? loadActiveProject([wanted], volume && buildMountOverride(wanted, volume))
       : undefined
     if (project !== undefined) {
       const { withFileVersion } = await import('./file-version.js')

@@ -17,7 +17,7 @@ import { selectServices } from '../compose/select.js'
 import { defaultTimeout, exitCodes } from '../deploy/apply.js'
 import { deploy, deployMissing, type DeployOptions } from '../deploy/deploy.js'
 import { fetchDeployments } from '../deploy/history.js'
-import { isUntouched, lagInGit, withStoredFiles } from '../lifecycle/checkout.js'
+import { isUntouched, describeGitLag, storeFiles } from '../lifecycle/checkout.js'
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
 import { newRetries } from '../deploy/timeout.js'
@@ -82,7 +82,7 @@ export async function withFileVersion(
     if (needed.length > 0) await withStdoutOnStderr(startDependencies)
     await createNetworks(api, stack.networks, changes)
     const placed = current === undefined ? constrainToDataNodes(spec, stack.dataNodes) : spec
-    return run({ ...current, spec: await withStoredFiles(api, placed, stack, changes) })
+    return run({ ...current, spec: await storeFiles(api, placed, stack, changes) })
   })
 }
 
@@ -162,7 +162,7 @@ async function mustBeCurrent(
   const isOutdated = isEarlierRelease && isUntouched(paths, deployments, matchesRelease(current))
   const lag = isOutdated
     ? `the file has the release of deployment ${wantedSince}, which a newer one has replaced`
-    : await lagInGit(directory, deployments)
+    : await describeGitLag(directory, deployments)
   if (lag === undefined) return
   console.error(
     `! ${lag}. Update your checkout, or run the deployed version by its full name: ${wanted.Name}`,

@@ -7,7 +7,7 @@ import type { CredentialResponse } from '../../routes/schema/access.js'
 import { agrees } from '../ask.js'
 import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
-import { didYouMean, fullGrant, listNamedObjects } from '../names/resolve.js'
+import { didYouMean, expandGrant, listNamedObjects } from '../names/resolve.js'
 import { table } from '../table.js'
 import { connect } from '../target.js'
 
@@ -46,8 +46,8 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
   ])
   const all = listNamedObjects(services)
   const { grants = [] } = stacks.find((access) => access.stackName === stack) ?? {}
-  const add = added.map((grant) => fullGrant(all, stack, grant))
-  const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
+  const add = added.map((grant) => expandGrant(all, stack, grant))
+  const remove = removed.map((grant) => (grants.includes(grant) ? grant : expandGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
   for (const { path } of grantsOfKind(add, 'mount').map(parseMountGrant))
     console.error(

@@ -146,7 +146,7 @@ export function createsSource({ bind }: Bind['written']): boolean {
  * @param mayCreate whether the node may create a missing source path, if Compose's `create_host_path` asks for that.
  * Ignored if the mount is already deployed, because changing the option would restart the tasks.
  */
-export function nodeMount(
+export function buildNodeMount(
   { service, mount, written }: Bind,
   source: string,
   mayCreate: boolean,

@@ -8,7 +8,7 @@ import type { BindFacts, DeployedService } from './facts.js'
  * `docker compose up`. Pinning such a service to the manager would start it empty.
  * @returns each such service as if it had run on that node.
  */
-export async function servicesWithFoundData(
+export async function findServicesWithData(
   services: readonly ServiceSpec[],
   managerId: string,
   { deployed, findPaths }: Pick<BindFacts, 'deployed' | 'findPaths'>,

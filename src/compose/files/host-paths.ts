@@ -11,14 +11,14 @@ import {
   isScratchBind,
   isWritable,
   mountsSource,
-  nodeMount,
+  buildNodeMount,
   overlap,
   spreads,
   type Bind,
   type BindDecision,
 } from './binds.js'
 import type { BindFacts, NodePaths } from './facts.js'
-import { findObstacleOnNode, listDataNodes, writtenAt, type WrittenPath } from './on-node.js'
+import { findObstacleOnNode, listDataNodes, findDataAtPath, type WrittenPath } from './on-node.js'
 
 /**
  * Decides where services with absolute bind mounts run. Only the nodes' files count, never those of this machine. The
@@ -65,7 +65,7 @@ export async function placeHostPaths(
       reader.source === '/' ? [] : writers.filter(({ source }) => overlap(reader.source, source))
     const hasWriter = pathWriters.length > 0
     // The reader may start before the writer, so it must be able to create the directory too.
-    amend(reader, { mount: nodeMount(reader, reader.source, hasWriter, facts.deployed) })
+    amend(reader, { mount: buildNodeMount(reader, reader.source, hasWriter, facts.deployed) })
 
     const dataNode = await findDataNode(reader, pathWriters, nodes, facts)
     if (dataNode !== undefined) {
@@ -81,7 +81,7 @@ export async function placeHostPaths(
 
 /** Mounts the path on whichever node runs the task. */
 function decideByDefault(bind: Bind, { deployed }: BindFacts): BindDecision {
-  const mount = nodeMount(bind, bind.source, keepsData(bind), deployed)
+  const mount = buildNodeMount(bind, bind.source, keepsData(bind), deployed)
   let text = 'is a path of the node that runs the task'
   if (mount.BindOptions?.CreateMountpoint === true) text += ', and is created if it is missing'
   return { bind, mount, text }
@@ -101,7 +101,7 @@ async function chooseManagerForNewPath(
 ): Promise<NodeRef | undefined> {
   if (writers.some((bind) => isScratchBind(bind) || spreads(bind.service))) return undefined
   const isMounted = facts.deployed.some(({ spec }) => mountsSource(spec, path))
-  if (isMounted || writtenAt(path, [...facts.deployed, ...facts.others]).length > 0) return undefined
+  if (isMounted || findDataAtPath(path, [...facts.deployed, ...facts.others]).length > 0) return undefined
 
   const manager = await facts.compare(projectDirectory)
   if (!manager.same) return undefined
@@ -166,7 +166,7 @@ function findDataToRead(
   services: readonly ServiceSpec[],
   { deployed, others }: BindFacts,
 ): readonly WrittenPath[] {
-  const overlapping = writtenAt(source, [...deployed, ...others]).filter(
+  const overlapping = findDataAtPath(source, [...deployed, ...others]).filter(
     ({ writer }) => writer.spec.Name !== service.Name,
   )
   const related = overlapping.filter(

@@ -51,7 +51,7 @@ export interface WrittenPath extends StoredData {
 }
 
 /** Returns the data that services have written to `path`, or to a directory above or below it. */
-export function writtenAt(path: string, services: readonly ServiceData[]): readonly WrittenPath[] {
+export function findDataAtPath(path: string, services: readonly ServiceData[]): readonly WrittenPath[] {
   const written: WrittenPath[] = []
   for (const writer of services) {
     for (const data of writer.data) {

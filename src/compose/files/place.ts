@@ -15,14 +15,14 @@ import {
   isWritable,
   getMounts,
   mountsSource,
-  nodeMount,
+  buildNodeMount,
   overlap,
   resolveBindSource,
   type Bind,
   type BindDecision,
   type ProjectBind,
 } from './binds.js'
-import { locate, locateDeviceVolumes, writtenAt, type NodeBind, type WrittenPath } from './on-node.js'
+import { locate, locateDeviceVolumes, findDataAtPath, type NodeBind, type WrittenPath } from './on-node.js'
 import type { BindFacts } from './facts.js'
 import { placeHostPaths } from './host-paths.js'
 import { checkSameProject, projectPathsLabels, recordedPaths } from './project-paths.js'
@@ -165,9 +165,9 @@ function findWrittenData(
   // Ignore a service that mounts a directory above the whole project, such as `/home`.
   const concernsProject = ({ source }: WrittenPath) =>
     !isWithin(directory, source) || isWithin(source, directory)
-  const stackData = writtenAt(nodePath, deployed).filter(concernsProject)
+  const stackData = findDataAtPath(nodePath, deployed).filter(concernsProject)
   if (stackData.length > 0) return stackData
-  return writtenAt(nodePath, others).filter(concernsProject)
+  return findDataAtPath(nodePath, others).filter(concernsProject)
 }
 
 /**
@@ -183,7 +183,7 @@ async function placeUnshipped(
   const onNode = group.map((bind) => ({ ...bind, nodePath: findNodePath(project, bind, group, facts) }))
   const writers = group.filter(isWritable)
   const hasWriter = writers.length > 0
-  const buildMount = (bind: NodeBind) => nodeMount(bind, bind.nodePath, hasWriter, facts.deployed)
+  const buildMount = (bind: NodeBind) => buildNodeMount(bind, bind.nodePath, hasWriter, facts.deployed)
   if (hasWriter && writers.every(isScratchBind)) {
     return { decisions: onNode.map((bind) => decideScratch(bind, buildMount(bind))), hostPaths: [] }
   }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { checkExternals } from '../../../src/deploy/externals.js'
-import { servicesWithFoundData } from '../../../src/compose/files/found-data.js'
-import { onOneHost, withoutDataPins } from '../../../src/deploy/one-host.js'
+import { findServicesWithData } from '../../../src/compose/files/found-data.js'
+import { pinToOneHost, withoutDataPins } from '../../../src/deploy/one-host.js'
 import type { ErrorDetails, SwarmError } from '../../../src/model/errors.js'
 import { checkLabels } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
@@ -18,7 +18,7 @@ const specsOf = (...services: string[]) =>
 const runningOn = (nodeId: string, specs: readonly ServiceSpec[]) =>
   specs.map((spec) => ({ spec, nodeId, isRemoved: false, data: [] }))
 const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[] = [], node = 'there') =>
-  onOneHost(specs, runningOn(node, deployed), 'here').services.map(
+  pinToOneHost(specs, runningOn(node, deployed), 'here').services.map(
     ({ TaskTemplate: task }) => task?.Placement?.Constraints?.join() ?? '',
   )
 const here = 'node.id==here'
@@ -34,7 +34,7 @@ test('a service that reads the socket shares a node with the services that it di
 test('the record of its data replaces the pin of a service, and the others follow that data', () => {
   const withData = socket.replace(']', ', "/srv/certs:/certs"]')
   const specs = specsOf(withData, 'labels: [a=b]')
-  const pinned = onOneHost(specs, [], 'here').services
+  const pinned = pinToOneHost(specs, [], 'here').services
   const { services, dataNodes } = withoutDataPins(pinned, [])
   assert.deepEqual(
     services.map(({ TaskTemplate: task }) => task?.Placement?.Constraints),
@@ -49,12 +49,12 @@ test('the record of its data replaces the pin of a service, and the others follo
   const nodes = [{ nodeId: 'restored', hostname: 'h' }]
   const data = [{ type: 'bind', source: '/srv/certs', target: '/certs', nodes, slots: [1] }]
   const deployed = runningOn('restored', services).map((one, at) => (at === 0 ? { ...one, data } : one))
-  const [, follower] = onOneHost(specs, deployed, 'here').services
+  const [, follower] = pinToOneHost(specs, deployed, 'here').services
   assert.deepEqual(follower?.TaskTemplate?.Placement?.Constraints, ['node.id==restored'])
 })
 
 test('each pinned service records why', () => {
-  const { services } = onOneHost(specsOf(socket, 'labels: [a=b]', 'network_mode: host', ''), [], 'here')
+  const { services } = pinToOneHost(specsOf(socket, 'labels: [a=b]', 'network_mode: host', ''), [], 'here')
   assert.deepEqual(
     services.map(({ Labels }) => Labels?.['skep.pinned']),
     ['socket', 'proxy', 'host-network', undefined],
@@ -74,7 +74,7 @@ test("services in the host's network share a node, unless the file places them",
 test('services that already run stay on their nodes', () => {
   const first = specsOf(socket)
   const next = specsOf(socket, 'labels: [a=b]')
-  assert.deepEqual(nodesOf(next, onOneHost(first, [], 'there').services), [
+  assert.deepEqual(nodesOf(next, pinToOneHost(first, [], 'there').services), [
     'node.id==there',
     'node.id==there',
   ])
@@ -87,7 +87,7 @@ test('no service is constrained to the manager while another node has its data',
   const withProxy = specsOf(db, socket)
   assert.deepEqual(nodesOf(withProxy, first), ['', here])
   assert.deepEqual(nodesOf(withProxy, first, 'here'), [here, here])
-  const { warnings } = onOneHost(withProxy, runningOn('there', first), 'here')
+  const { warnings } = pinToOneHost(withProxy, runningOn('there', first), 'here')
   assert.match(warnings.join(), /shop_s0: may need the manager, .* but runs on the node that has its data/)
   assert.deepEqual(nodesOf(specsOf(db, socket.replace(']', ', "/db:/db"]')), first), ['', ''])
 })
@@ -206,8 +206,8 @@ test('a new service is not constrained to the manager if only another node has f
           withData: nodesWithData.includes(nodeId) ? paths : [],
         })),
       )
-    const found = await servicesWithFoundData(specs, 'here', { deployed: [], findPaths })
-    return onOneHost(specs, found, 'here').services[0]?.TaskTemplate?.Placement?.Constraints ?? []
+    const found = await findServicesWithData(specs, 'here', { deployed: [], findPaths })
+    return pinToOneHost(specs, found, 'here').services[0]?.TaskTemplate?.Placement?.Constraints ?? []
   }
   assert.deepEqual(await constraintsWith('there'), [])
   assert.deepEqual(await constraintsWith(), [here])

@@ -10,7 +10,7 @@ import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { ServiceDisplay } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/progress-view.js'
 import type { SiteResponse } from '../../../src/routes/schema/sites.js'
-import { briefPlan, planText } from '../../../src/cli/deploy/text.js'
+import { shortenPlan, planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState } from '../../../src/routes/schema/types.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { replyTo } from '../../lib/api/replies.js'
@@ -217,7 +217,7 @@ test('a plan that is carried out keeps only what the display does not show', () 
       { serviceName: 'remove', lostData: ['/data'] },
     ],
   }) as DeployPlan
-  const brief = briefPlan(plan, [{ Name: 'built', Labels: { 'skep.image': 'local' } }])
+  const brief = shortenPlan(plan, [{ Name: 'built', Labels: { 'skep.image': 'local' } }])
   assert.deepEqual(
     brief.changes.map(({ name }) => name),
     ['remove', 'pulled'],

@@ -6,17 +6,17 @@ import { describe, test, type TestContext } from 'node:test'
 import { findManagerIp, orderPromotions, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
 import { newHostCommand } from '../../../src/cli/host/command.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
-import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
+import { compareReleases, findPackages, parsePackageNames } from '../../../src/cli/host/packages.js'
 import { findNode, planRemove, type RemoveInput } from '../../../src/cli/host/remove-plan.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
 import { chooseDemoted, examineSwarm, tryPromotion, type NodeInventory } from '../../../src/cli/host/swarm.js'
-import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
+import { whyNotUpgraded, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { createContext, hasContext } from '../../../src/client/contexts.js'
 import { findEndpoint } from '../../../src/client/endpoint.js'
 import { replyTo } from '../../lib/api/replies.js'
 
-const packages = packagesAmong([
+const packages = parsePackageNames([
   '/p/skep_1.0.0_amd64.deb',
   '/p/skep_1.1.0_amd64.deb',
   '/p/skep_1.1.0~rc.1_amd64.deb',
@@ -468,7 +468,7 @@ describe('the plan of skep host upgrade', () => {
     const [step] = plan(nodes).steps
     assert.ok(step)
     const lack = (facts: Partial<NodeInventory>, problems: string[] = []) =>
-      lackAfter(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
+      whyNotUpgraded(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
     assert.equal(lack({}), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0', isUp: false }), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')

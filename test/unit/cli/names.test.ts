@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findScope, findService } from '../../../src/cli/names/index.js'
 import {
-  dataNamed,
-  fullGrant,
+  resolveDataName,
+  expandGrant,
   resolveName,
   listNamedObjects,
   unknownName,
@@ -56,23 +56,28 @@ test('the name of a stack wins, if the command takes stacks', () => {
 
 test('every kind of name leads to its data, also from another clone or a subdirectory', () => {
   for (const name of ['./postgres', 'postgres/', '/srv/pg/', 'db', 'shop_db'])
-    assert.deepEqual(dataNamed(all, name, here), ['/srv/pg'], name)
-  assert.deepEqual(dataNamed(all, '../postgres', { ...here, workingDirectory: '/ci/shop/src' }), ['/srv/pg'])
-  assert.deepEqual(dataNamed(all, 'shop', undefined), ['/srv/pg', 'shop_files', 'shop_web'])
-  assert.throws(() => dataNamed(all, 'a-b', here), /service shop_a-b has no local data/)
+    assert.deepEqual(resolveDataName(all, name, here), ['/srv/pg'], name)
+  assert.deepEqual(resolveDataName(all, '../postgres', { ...here, workingDirectory: '/ci/shop/src' }), [
+    '/srv/pg',
+  ])
+  assert.deepEqual(resolveDataName(all, 'shop', undefined), ['/srv/pg', 'shop_files', 'shop_web'])
+  assert.throws(() => resolveDataName(all, 'a-b', here), /service shop_a-b has no local data/)
 })
 
 test('a name that can mean different data is refused, unless it is the full name of a volume', () => {
   assert.throws(
-    () => dataNamed(all, 'web', here),
+    () => resolveDataName(all, 'web', here),
     /service shop_web \(shop_files, shop_web\) or volume shop_web/,
   )
-  assert.deepEqual(dataNamed(all, 'shop_web', here), ['shop_web'])
+  assert.deepEqual(resolveDataName(all, 'shop_web', here), ['shop_web'])
 })
 
 test('the nearest names are suggested, but never guessed', () => {
-  assert.throws(() => dataNamed(all, 'postgres', here), /path: postgres\. Did you mean \.\/postgres\?/)
-  assert.throws(() => dataNamed(all, './postgres', { ...here, stack: 'other' }), /Did you mean \/srv\/pg\?/)
+  assert.throws(() => resolveDataName(all, 'postgres', here), /path: postgres\. Did you mean \.\/postgres\?/)
+  assert.throws(
+    () => resolveDataName(all, './postgres', { ...here, stack: 'other' }),
+    /Did you mean \/srv\/pg\?/,
+  )
   assert.match(unknownName(all, 'db', undefined).message, /Did you mean blog_db or shop_db\?/)
 })
 
@@ -87,9 +92,9 @@ test('an ID works, and the daemon judges every name while there is no leader', a
 })
 
 test('a grant of a mount takes short names, and is refused if it could never apply', () => {
-  assert.equal(fullGrant(all, 'shop', 'mount=db:./postgres:ro'), 'mount=shop_db:/srv/pg:ro')
-  assert.equal(fullGrant(all, 'blog', 'mount=db:/srv'), 'mount=blog_db:/srv')
-  for (const grant of ['port=80', 'mount=shop_new:/srv']) assert.equal(fullGrant(all, 'shop', grant), grant)
+  assert.equal(expandGrant(all, 'shop', 'mount=db:./postgres:ro'), 'mount=shop_db:/srv/pg:ro')
+  assert.equal(expandGrant(all, 'blog', 'mount=db:/srv'), 'mount=blog_db:/srv')
+  for (const grant of ['port=80', 'mount=shop_new:/srv']) assert.equal(expandGrant(all, 'shop', grant), grant)
   for (const mount of ['bd:/srv', 'blog_db:/srv', 'web:./postgres', 'db'])
-    assert.throws(() => fullGrant(all, 'shop', `mount=${mount}`), /names no service and directory/, mount)
+    assert.throws(() => expandGrant(all, 'shop', `mount=${mount}`), /names no service and directory/, mount)
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dependentsFirst } from '../../../src/cli/lifecycle/order.js'
+import { sortDependentsFirst } from '../../../src/cli/lifecycle/order.js'
 import { fakeServices } from '../../lib/api/fake-services.js'
 import { replyTo } from '../../lib/api/replies.js'
 
@@ -15,7 +15,7 @@ test('a service comes before one that it needs through a third, and a stack come
   const api = fakeServices(services, () =>
     replyTo('GET /skep/v1/stacks/{id}/specs', { deployments: [{ stack: { dependencies } }] }),
   )
-  const sorted = await dependentsFirst(api, [
+  const sorted = await sortDependentsFirst(api, [
     { kind: 'stack', name: 'shop' },
     { kind: 'service', name: 'db' },
     { kind: 'service', name: 'web' },

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { survivorsAmong } from '../../../src/cli/host/survivors.js'
+import { findSurvivors } from '../../../src/cli/host/survivors.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 
 for (const [error, isGone] of [
@@ -29,7 +29,7 @@ for (const [error, isGone] of [
     t.mock.method(console, 'error', () => undefined)
     const nodes = [{ id: 'old', destination: 'admin@old' }]
     // Before the installation, the address may lead to the new server, which has no skepd yet.
-    assert.deepEqual(await survivorsAmong(nodes), [])
-    if (isGone) assert.deepEqual(await survivorsAmong(nodes, restored), [])
-    else await assert.rejects(survivorsAmong(nodes, restored), /no terminal to ask on: shut admin@old down/)
+    assert.deepEqual(await findSurvivors(nodes), [])
+    if (isGone) assert.deepEqual(await findSurvivors(nodes, restored), [])
+    else await assert.rejects(findSurvivors(nodes, restored), /no terminal to ask on: shut admin@old down/)
   })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Node, NodeVerdict, Service } from '../../../dashboard/src/api/types.js'
-import { remedies } from '../../../dashboard/src/model/remedies.js'
+import { suggestRemedies } from '../../../dashboard/src/model/remedies.js'
 
 const gib = 2 ** 30
 
@@ -54,21 +54,23 @@ const active = nodeWith('active')
 
 test('a drained node that could run the task can be activated', () => {
   const nodes = [verdict('a', { filters: ['ready'] }), verdict('b', { filters: ['ready', 'resources'] })]
-  assert.deepEqual(remedies({ nodes }, service(1), nodeWith('drain'), 1), [{ kind: 'activate', nodeId: 'a' }])
+  assert.deepEqual(suggestRemedies({ nodes }, service(1), nodeWith('drain'), 1), [
+    { kind: 'activate', nodeId: 'a' },
+  ])
 })
 
 test('a node that lacks one label can get it', () => {
   const nodes = [verdict('a', { filters: ['constraints'] })]
   const constraints = ['node.labels.zone == eu']
-  assert.deepEqual(remedies({ nodes }, service(1, 0, constraints), active, 1), [
+  assert.deepEqual(suggestRemedies({ nodes }, service(1, 0, constraints), active, 1), [
     { kind: 'label', nodeId: 'a', label: 'zone', value: 'eu' },
   ])
   const two = [...constraints, 'node.labels.disk==ssd']
-  assert.deepEqual(remedies({ nodes }, service(1, 0, two), active, 1), [])
-  const [one] = remedies({ nodes }, service(1, 0, two), nodeWith('active', { zone: 'eu' }), 1)
+  assert.deepEqual(suggestRemedies({ nodes }, service(1, 0, two), active, 1), [])
+  const [one] = suggestRemedies({ nodes }, service(1, 0, two), nodeWith('active', { zone: 'eu' }), 1)
   assert.deepEqual(one, { kind: 'label', nodeId: 'a', label: 'disk', value: 'ssd' })
   const spelled = service(1, 0, ['node.labels.zone==EU', 'Node.Labels.disk == ssd'])
-  assert.deepEqual(remedies({ nodes }, spelled, nodeWith('active', { zone: 'eu' }), 1), [one])
+  assert.deepEqual(suggestRemedies({ nodes }, spelled, nodeWith('active', { zone: 'eu' }), 1), [one])
 })
 
 test('a smaller reservation fits all waiting tasks, and reduces only the scarce resource', () => {
@@ -77,7 +79,7 @@ test('a smaller reservation fits all waiting tasks, and reduces only the scarce 
     verdict('b', { filters: ['resources'], freeGib: 6 }),
   ]
   const memoryFor = (waiting: number) => {
-    const [remedy] = remedies({ nodes }, service(12, 1), active, waiting)
+    const [remedy] = suggestRemedies({ nodes }, service(12, 1), active, waiting)
     assert.ok(remedy?.kind === 'reserve')
     assert.equal(remedy.nanoCpus, 1e9)
     return remedy.memoryBytes / gib
@@ -91,5 +93,5 @@ test('a smaller reservation fits all waiting tasks, and reduces only the scarce 
 
 test('nothing is proposed while a node has room', () => {
   const nodes = [verdict('a', { filters: [] }), verdict('b', { filters: ['ready'] })]
-  assert.deepEqual(remedies({ nodes }, service(1), nodeWith('drain'), 1), [])
+  assert.deepEqual(suggestRemedies({ nodes }, service(1), nodeWith('drain'), 1), [])
 })

@@ -165,7 +165,7 @@ function checkInputs(
 }
 
 /** Merges the builds that differ only in their tags into the first of them. */
-export function mergedBuilds(builds: readonly ImageBuild[]): readonly ImageBuild[] {
+export function mergeBuilds(builds: readonly ImageBuild[]): readonly ImageBuild[] {
   const merged: ImageBuild[] = []
   for (const build of builds) {
     const equal = builds.filter(({ call }) => isDeepStrictEqual(call, build.call))

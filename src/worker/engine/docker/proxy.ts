@@ -10,7 +10,7 @@ import { splitIntoChunks } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { engineUnreachable, keepOpen } from '../../../client/connection.js'
-import { bodyOfUpgrade, refusedUpgrade, serialized } from '../../../client/upgrade-request.js'
+import { bodyOfUpgrade, refusedUpgrade, serializeRequest } from '../../../client/upgrade-request.js'
 
 /**
  * Proxies a client's request to the engine, and the engine's response to the client, unchanged.
@@ -153,7 +153,7 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
   }
   void bodyOfUpgrade(request, socket, head).then(({ body, rest }) => {
     // Write headers and body together, because dockerd passes a body that arrives late to the container's stdin.
-    engine.write(serialized(request, path, body))
+    engine.write(serializeRequest(request, path, body))
     relayUpgrade(engine, socket, rest)
   }, fail)
   // When one side has closed completely, close the other too.

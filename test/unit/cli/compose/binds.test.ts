@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { test } from 'node:test'
 import {
-  afterRemoval,
+  planVolumesAfterRemoval,
   keepVolumes,
   type FormerVolumes,
   type ImageVolumes,
@@ -273,15 +273,18 @@ test("after a removal, the user's own image may drop a VOLUME, unless another ta
     data,
     nodeId: undefined,
   }
-  assert.deepEqual(afterRemoval(built, before).leaveData, ['web:/app'])
-  assert.match(afterRemoval(before.spec, before).warnings.join(), /before the removal.* skep\.scratch=\/app /)
+  assert.deepEqual(planVolumesAfterRemoval(built, before).leaveData, ['web:/app'])
+  assert.match(
+    planVolumesAfterRemoval(before.spec, before).warnings.join(),
+    /before the removal.* skep\.scratch=\/app /,
+  )
   for (const [spec, isRemoved] of [
     [built, false],
     [before.spec, true],
     [{ Name: 'web' }, true],
     [withKeptVolumes(built, ['/new']), true],
   ] as const)
-    assert.deepEqual(afterRemoval(spec, { ...before, isRemoved }).leaveData, [])
+    assert.deepEqual(planVolumesAfterRemoval(spec, { ...before, isRemoved }).leaveData, [])
 })
 
 test('the plan warns of data in a temporary directory of the node', async () => {

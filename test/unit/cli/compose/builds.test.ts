@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { splitBuilds, findBases, mergedBuilds } from '../../../../src/cli/compose/builds/builds.js'
+import { splitBuilds, findBases, mergeBuilds } from '../../../../src/cli/compose/builds/builds.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
 import { projectOfText } from './stack-of.js'
 
@@ -214,7 +214,7 @@ services:
   other: { build: { context: ., target: test } }
   worker: { build: { context: ., tags: [shop-web, extra] } }`)
   assert.deepEqual(
-    mergedBuilds(builds).map(({ tags }) => tags),
+    mergeBuilds(builds).map(({ tags }) => tags),
     [['shop-web', 'shop-worker', 'extra'], ['shop-other']],
   )
 })
