@@ -10,9 +10,9 @@ import { projectCommands, StacksLab, type ProjectCommand } from '../../lib/labs/
 /** What one command has asked of skepd. */
 interface Cost {
   /** Such as `GET /services`. */
-  readonly requests: string[]
+  readonly requests: readonly string[]
   /** The size of the responses. */
-  bytes: number
+  readonly bytes: number
 }
 
 const stacks = 12
@@ -44,20 +44,23 @@ test('no command on one project asks for more among many stacks', async (t) => {
   }
 })
 
-/** Runs a command through a proxy that counts its requests, except those for progress. */
+/** Runs a command through a proxy that counts its requests. A repeated one counts once, because some commands poll. */
 async function measure(skepd: Skepd, lab: StacksLab, command: ProjectCommand): Promise<Cost> {
-  const cost: Cost = { requests: [], bytes: 0 }
+  const largestResponses = new Map<string, number>()
   const proxy = createServer({ allowHalfOpen: true }, (client) => {
     const daemon = connect({ path: skepd.socketPath, allowHalfOpen: true })
-    let isCounted = false
+    let request = ''
+    let bytes = 0
     client.on('data', (chunk) => {
-      const [request] = /^[A-Z]+ \S+(?= HTTP\/)/.exec(chunk.toString()) ?? []
-      if (request === undefined) return
-      isCounted = !progressRequest.test(request)
-      if (isCounted) cost.requests.push(request)
+      const [line] = /^[A-Z]+ \S+(?= HTTP\/)/.exec(chunk.toString()) ?? []
+      if (line === undefined) return
+      request = line
+      bytes = 0
     })
     daemon.on('data', ({ length }) => {
-      if (isCounted) cost.bytes += length
+      bytes += length
+      if (progressRequest.test(request)) return
+      largestResponses.set(request, Math.max(bytes, largestResponses.get(request) ?? 0))
     })
     // A command that has its result drops its connections.
     pipeline(client, daemon, client, () => daemon.destroy())
@@ -66,7 +69,8 @@ async function measure(skepd: Skepd, lab: StacksLab, command: ProjectCommand): P
   await once(proxy.listen(path), 'listening')
   try {
     await lab.run(command, `unix://${path}`)
-    return cost
+    const bytes = [...largestResponses.values()].reduce((sum, size) => sum + size, 0)
+    return { requests: [...largestResponses.keys()], bytes }
   } finally {
     proxy.close()
   }

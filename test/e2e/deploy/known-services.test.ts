@@ -25,7 +25,9 @@ function buildSpec(stack: string, sources: readonly string[], labels = {}): Serv
 test('a deployment learns of the other stacks whose data it may mount, and of no others', async (t) => {
   const skepd = await Skepd.start()
   t.after(() => skepd.stop())
-  await skepd.request('POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' } })
+  await skepd.request('POST', '/swarm/init', {
+    body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
+  })
   const deployed = [
     // Another machine has deployed this project from /srv/shop.
     buildSpec('shop', ['/srv/shop/data'], { [projectPathsLabel]: '{"./data":"/srv/shop/data"}' }),
@@ -35,13 +37,14 @@ test('a deployment learns of the other stacks whose data it may mount, and of no
     buildSpec('moved', ['/srv/shop/uploads']),
     buildSpec('unrelated', ['other', '/opt/other']),
   ]
-  for (const body of deployed) assert.equal((await skepd.request('POST', '/services/create', { body })).status, 201)
+  for (const body of deployed)
+    assert.equal((await skepd.request('POST', '/services/create', { body })).status, 201)
   const api = new DaemonClient(findEndpoint({ DOCKER_HOST: skepd.host }))
   const project = projectOfText('services: { db: { image: db } }')
   const findOthers = async (sources: readonly string[]) => {
     const named = { ...project, model: { ...project.model, name: 'shop' } }
     const { others } = await fetchKnownServices(api, named, [buildSpec('shop', sources)])
-    return others.map(({ spec }) => spec.Name).sort()
+    return others.map(({ spec }) => spec.Name ?? "").sort()
   }
   // Too many sources for a URL ask for all services.
   const many = Array.from({ length: 1000 }, (_, index) => `volume${index}`)

@@ -106,8 +106,13 @@ test('an external object must exist in the swarm', async () => {
     '/networks/there': { Scope: 'swarm' },
     '/networks/local': { Scope: 'local' },
     '/secrets/there': {},
-    '/skep/v1/volumes?skipSizes=true&names=there': replyTo('GET /skep/v1/volumes', { volumes: [{ name: 'there' }] }),
-    '/skep/v1/volumes?skipSizes=true&names=gone': replyTo('GET /skep/v1/volumes', { volumes: [], warnings: ['node-2 is down'] }),
+    '/skep/v1/volumes?skipSizes=true&names=there': replyTo('GET /skep/v1/volumes', {
+      volumes: [{ name: 'there' }],
+    }),
+    '/skep/v1/volumes?skipSizes=true&names=gone': replyTo('GET /skep/v1/volumes', {
+      volumes: [],
+      warnings: ['node-2 is down'],
+    }),
   }
   const json = (_: string, path: string) =>
     path in responses ? Promise.resolve(responses[path]) : Promise.reject(new DaemonError(404, 'not found'))
