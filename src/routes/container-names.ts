@@ -136,13 +136,15 @@ export class ContainerNames {
     return addNames(this.#backend.swarm.tasks ?? [])
   }
 
-  /** Returns, by task ID, those of this node's tasks to which their Compose name leads. @param onlyName saves work. */
-  async listOwners(onlyName?: string): Promise<ReadonlyMap<string, NamedTask>> {
+  /**
+   * Returns, by task ID, those of this node's tasks to which their Compose name leads.
+   * @param isWanted saves work. The engine compares each wanted name with all its containers.
+   */
+  async listOwners(isWanted: (owner: NamedTask) => boolean): Promise<ReadonlyMap<string, NamedTask>> {
     const owners: NamedTask[] = []
-    for (const [name, namesakes] of groupBy(this.listLocal(), (named) => named.name)) {
-      if (onlyName !== undefined && name !== onlyName) continue
+    for (const namesakes of groupBy(this.listLocal(), (named) => named.name).values()) {
       const [owner, rival] = chooseOwners(namesakes)
-      if (owner !== undefined && rival === undefined) owners.push(owner)
+      if (owner !== undefined && rival === undefined && isWanted(owner)) owners.push(owner)
     }
     const shadowed = await this.#findShadowed(owners, false)
     return new Map(owners.filter(({ name }) => !shadowed.has(name)).map((owner) => [owner.task.id, owner]))

@@ -23,11 +23,13 @@ export function nameRewriter({ names }: RouteContext): ContainerRewriter {
       const own = tasks.find(({ task }) => task.id === container.Config?.Labels?.[taskIdLabel])
       if (own === undefined) return container
       const shown = withVolumesFrom(container, own, tasks)
-      const hasName = own.isExplicit && (await names.listOwners(own.name)).has(own.task.id)
+      const hasName =
+        own.isExplicit && (await names.listOwners(({ name }) => name === own.name)).has(own.task.id)
       return hasName ? { ...shown, Name: `/${own.name}` } : shown
     },
     async list(containers) {
-      const owners = await names.listOwners()
+      const taskIds = new Set(containers.map(({ Labels }) => Labels?.[taskIdLabel]))
+      const owners = await names.listOwners(({ task }) => taskIds.has(task.id))
       return containers.map((container) => {
         const owner = owners.get(container.Labels?.[taskIdLabel] ?? '')
         if (owner === undefined) return container
@@ -111,7 +113,7 @@ export async function resolveNameFilters(
   }
   const patterns = filters.get('name')
   if (patterns.length > 0) {
-    const owners = [...(await names.listOwners()).values()]
+    const owners = [...(await names.listOwners(() => true)).values()]
     // Docker tries each pattern on the name with and without its leading slash.
     const spell = (name: string) => [name, `/${name}`]
     const matches = matchPatterns(

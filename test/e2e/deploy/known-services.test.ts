@@ -44,7 +44,7 @@ test('a deployment learns of the other stacks whose data it may mount, and of no
   const findOthers = async (sources: readonly string[]) => {
     const named = { ...project, model: { ...project.model, name: 'shop' } }
     const { others } = await fetchKnownServices(api, named, [buildSpec('shop', sources)])
-    return others.map(({ spec }) => spec.Name ?? "").sort()
+    return others.map(({ spec }) => spec.Name ?? '').sort()
   }
   // Too many sources for a URL ask for all services.
   const many = Array.from({ length: 1000 }, (_, index) => `volume${index}`)
