@@ -17,7 +17,7 @@ export const errorCodes = [
 ] as const
 export type ErrorCode = (typeof errorCodes)[number]
 
-/** The failures that some caller handles in its own way, although others have the same code. */
+/** Identifies failures that a caller must tell apart from others with the same code. */
 export const errorReasons = [
   'no-leader',
   'lost-leadership',
@@ -43,11 +43,11 @@ export interface ErrorRemedy {
   readonly option?: string
   /** The values that `option` needs, if Skep knows them. */
   readonly values?: readonly string[]
-  /** A program and its arguments. */
+  /** A command and its arguments. */
   readonly command?: readonly string[]
 }
 
-/** What code may know about an error besides its code. It travels between nodes, and to clients of Skep's routes. */
+/** Machine-readable facts about an error. They are sent between nodes, and to clients of Skep's own routes. */
 export interface ErrorDetails {
   readonly reason?: ErrorReason
   /** The object that was refused, such as the `service` with the `name` `shop_db`. */
@@ -66,7 +66,10 @@ export interface SwarmErrorOptions extends ErrorOptions {
   readonly details?: ErrorDetails
 }
 
-/** An expected failure. `message` is the whole text that a user sees. Code decides by `code` and `details` only. */
+/**
+ * An expected failure. `message` is the whole text that a user sees. Code must test `code` and `details`, never the
+ * text.
+ */
 export class SwarmError extends Error {
   override readonly name = 'SwarmError'
   readonly code: ErrorCode

@@ -174,8 +174,9 @@ function pageNotFound(request: FastifyRequest, reply: FastifyReply): FastifyRepl
 /** Returns the error for a request below `/skep` that has no route: 405 if its path has other methods, or else 404. */
 function unknownOperation({ server, method: sent, url }: FastifyRequest, reply: FastifyReply): SwarmError {
   const allowed = methods.filter((method) => {
-    const found = method !== 'OPTIONS' && server.findRoute({ method, url })
-    return found && !Object.values(found.params).includes('')
+    if (method === 'OPTIONS') return false
+    const route = server.findRoute({ method, url })
+    return route && !Object.values(route.params).includes('')
   })
   if (allowed.length === 0) return new SwarmError('NotFound', 'page not found')
   reply.raw.setHeader('Allow', allowed.join(', '))

@@ -31,7 +31,7 @@ export interface Backend {
   /** Redirects containers' mounts of the Docker socket to Skep's API. Undefined with the simulated engine. */
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
-  /** The path of the program that translates Compose models. */
+  /** The path of the script that translates Compose models. */
   readonly translatorScript: string
   /** Returns why this manager's port for users is closed, although the swarm asks for it. */
   readonly userPortProblem?: () => string | undefined
@@ -91,7 +91,7 @@ export interface SwarmBackend {
    * `/events` and `/info` use this, because they must work without a leader.
    */
   localManager(): ManagerBackend | undefined
-  /** Returns the means to call a node. @throws {SwarmError} Unavailable if this node is not a manager. */
+  /** Returns a client for calls to a node. @throws {SwarmError} Unavailable if this node is not a manager. */
   getCallee(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean

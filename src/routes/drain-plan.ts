@@ -8,25 +8,12 @@ import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { fullVisibility } from '../model/access/visibility.js'
 import { SwarmError, wrongState } from '../model/errors.js'
-import {
-  listTaskMounts,
-  isCurrent,
-  isTemplate,
-  parseVolumeName,
-  replicaName,
-  volumeKey,
-} from '../model/volumes/local-volumes.js'
+import { listTaskMounts, isCurrent, isTemplate, parseVolumeName, replicaName, volumeKey } from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import { acceptsTasks } from '../model/nodes/node-absence.js'
 import { getHostname, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { argv, inline } from '../model/text/shell.js'
-import {
-  isActiveTask,
-  isAssigned,
-  isLive,
-  runsAsDesired,
-  runsOnlyOnce,
-} from '../model/tasks/task-predicates.js'
+import { isActiveTask, isAssigned, isLive, runsAsDesired, runsOnlyOnce } from '../model/tasks/task-predicates.js'
 import { TaskState } from '../model/tasks/task-state.js'
 import { findCopy, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
@@ -51,13 +38,15 @@ export class DrainPlanner {
   readonly #view: View
   readonly #node: Node
   readonly #signal: AbortSignal
-  /** The tasks that the plan has moved so far, each with its new node. They take room from later ones. */
+  /** The tasks that the plan has moved so far, each with its new node. They reduce the capacity for later ones. */
   readonly #assumed: Task[] = []
-  /** The bytes that the tried moves bring to each node, by its ID. */
+  /** The bytes that the moves planned so far bring to each node, by node ID. */
   readonly #reserved = new Map<string, number>()
   readonly #getCallee: CalleeOf | undefined
 
-  /** @param getCallee lets the nodes make the checks of each move. Without it, the plan follows from the store alone. */
+  /**
+   * @param getCallee lets the planner ask the nodes to check each move. Without it, the plan relies on the store alone.
+   */
   constructor(env: Env, { view, clock }: TimedView, node: Node, signal: AbortSignal, getCallee?: CalleeOf) {
     this.#getCallee = getCallee
     this.#env = env
@@ -112,15 +101,14 @@ export class DrainPlanner {
       if (refusal === undefined) return this.#assume(volumes, targets.slice(at))
       refusals.push(refusal)
     }
-    return (
-      [...new Set([...refusals, ...reasons])].slice(0, maxReasons).join('; ') ||
-      'no other node is ready and active'
-    )
+    const distinctReasons = [...new Set([...refusals, ...reasons])]
+    return distinctReasons.slice(0, maxReasons).join('; ') || 'no other node is ready and active'
   }
 
-  /** Makes the checks with which a move begins. @returns the reason why it would fail. */
+  /** Runs the checks that a real move begins with. @returns the reason why the move would fail, if it would. */
   async #tryMove(volumes: readonly string[], { replace, ...to }: Target): Promise<string | undefined> {
-    const [env, getCallee] = [this.#env, this.#getCallee]
+    const env = this.#env
+    const getCallee = this.#getCallee
     if (getCallee === undefined) return undefined
     const from = { nodeId: this.#node.id, hostname: getHostname(this.#node) }
     const meta = { id: newId(env), version: 0, createdAtMs: 0, updatedAtMs: 0 }
@@ -129,7 +117,8 @@ export class DrainPlanner {
     const store = { ...this.#store, update: () => Promise.resolve() }
     const step = new MoveStep({ env, store, obstaclesOn: listNodeObstacles, getCallee }, move, this.#signal)
     try {
-      this.#reserved.set(to.nodeId, await step.check({ reservedBytes: this.#reserved.get(to.nodeId) ?? 0 }))
+      const reservedBytes = this.#reserved.get(to.nodeId) ?? 0
+      this.#reserved.set(to.nodeId, await step.check({ reservedBytes }))
       return undefined
     } catch (error) {
       if (error instanceof SwarmError) return error.message
@@ -141,26 +130,21 @@ export class DrainPlanner {
   #listCandidates(copy: LocalVolume): readonly Node[] {
     const view = this.#view
     const takesTasks = (node: Node) => node.id !== this.#node.id && !node.witness && acceptsTasks(node)
-    return view.nodes
-      .list()
-      .filter(takesTasks)
-      .map((node) => ({
-        node,
-        copies: Number(findCopy(view, copy, node.id) !== undefined),
-        tasks: [...view.tasks.by('node', node.id), ...this.#assumed].filter(
-          (task) => task.nodeId === node.id && isActiveTask(task),
-        ).length,
-      }))
-      .sort(
-        (a, b) =>
-          a.copies - b.copies || a.tasks - b.tasks || getHostname(a.node).localeCompare(getHostname(b.node)),
-      )
-      .map(({ node }) => node)
+    const ranked = []
+    for (const node of view.nodes.list().filter(takesTasks)) {
+      const assumed = this.#assumed.filter(({ nodeId }) => nodeId === node.id)
+      const tasks = [...view.tasks.by('node', node.id), ...assumed].filter(isActiveTask).length
+      const copies = findCopy(view, copy, node.id) === undefined ? 0 : 1
+      ranked.push({ node, copies, tasks, hostname: getHostname(node) })
+    }
+    ranked.sort((a, b) => a.copies - b.copies || a.tasks - b.tasks || a.hostname.localeCompare(b.hostname))
+    return ranked.map(({ node }) => node)
   }
 
   /** @throws {SwarmError} FailedPrecondition unless all replicas of the volumes can run on `node` with all their data. */
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
-    const [view, hostname] = [this.#view, getHostname(node)]
+    const view = this.#view
+    const hostname = getHostname(node)
     let replace = false
     for (const volume of volumes.map(parseVolumeName)) {
       const there = findCopy(view, volume, node.id)
@@ -187,8 +171,10 @@ export class DrainPlanner {
     return { nodeId: node.id, hostname, replace }
   }
 
+  /** Returns a move, and assumes for the rest of the plan that its tasks run on its first target. */
   #assume(volumes: readonly string[], targets: readonly Target[]): Move {
-    for (const { nodeId } of targets.slice(0, 1)) this.#assumed.push(...this.#listTasks(volumes, nodeId))
+    const [target] = targets
+    if (target !== undefined) this.#assumed.push(...this.#listTasks(volumes, target.nodeId))
     return { volumes, users: this.#listReplicas(volumes), targets }
   }
 
@@ -219,22 +205,9 @@ export class DrainPlanner {
     })
     const [target] = moves.find(({ users }) => users.includes(replicaName(task)))?.targets ?? []
     if (target !== undefined) return forecast('move with its data', '', [target.hostname])
-    // Scratch has no record. But a user who has not declared it may not know that its files stay behind.
-    const spec = declaringSpec(this.#view, task)
-    const { Labels = {} } = spec
-    const reported = listTaskMounts(task)
-      .filter(
-        ({ index, target }) =>
-          task.status.data?.localMounts?.includes(index) && !isDeclaredScratch({ Labels }, target),
-      )
-      .map(volumeKey)
-      .concat(
-        listAnonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]).map(
-          (target) => `the anonymous volume at ${target}`,
-        ),
-      )
-      .map((name) => `${name} is on ${getHostname(this.#node)}`)
-    if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
+    const reported = this.#listFilesLeftBehind(task)
+    const isReplicatedJob = this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob !== undefined
+    if (task.slot === 0 && !isReplicatedJob)
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))
       return forecast('stop', 'its restart condition is none, so it does not start again')
@@ -250,15 +223,31 @@ export class DrainPlanner {
     const [emptiest] = others.toSorted((a, b) => a.activeTasks - b.activeTasks)
     // Another node may fit once the task has released its cluster volume.
     const outcome = isMovable && task.assignment?.volumes === undefined ? 'be stranded' : 'wait'
-    if (emptiest === undefined)
-      return isMovable || data === ''
-        ? forecast(outcome, 'no other node can run it')
-        : { ...forecast(outcome, data), leavesData: true }
+    if (emptiest === undefined) {
+      if (isMovable || data === '') return forecast(outcome, 'no other node can run it')
+      return { ...forecast(outcome, data), leavesData: true }
+    }
     this.#assumed.push(withNode(task, emptiest.nodeId))
     const hostnames = others.map(({ hostname }) => hostname)
-    return data === ''
-      ? forecast('move', '', hostnames)
-      : { ...forecast('move without its data', data, hostnames), leavesData: true }
+    if (data === '') return forecast('move', '', hostnames)
+    return { ...forecast('move without its data', data, hostnames), leavesData: true }
+  }
+
+  /**
+   * Describes the task's files on this node, from the node's report. That includes mounts which are scratch only by
+   * default: the store has no record of them, and the user may not know that their files stay behind.
+   */
+  #listFilesLeftBehind(task: Task): readonly string[] {
+    const spec = declaringSpec(this.#view, task)
+    const { Labels = {} } = spec
+    const names: string[] = []
+    for (const mount of listTaskMounts(task)) {
+      const isOnNode = task.status.data?.localMounts?.includes(mount.index)
+      if (isOnNode && !isDeclaredScratch({ Labels }, mount.target)) names.push(volumeKey(mount))
+    }
+    for (const target of anonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]))
+      names.push(`the anonymous volume at ${target}`)
+    return names.map((name) => `${name} is on ${getHostname(this.#node)}`)
   }
 
   /** Returns the host names of the nodes that have a successor of the task, once the drain has begun. */

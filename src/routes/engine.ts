@@ -94,7 +94,7 @@ function mustBeAdministrator({ access }: FastifyRequest): void {
 }
 
 /**
- * Asks a registry. Only a valid name and one login reach the engine.
+ * Looks an image up in its registry. Passes only a validated name and one login to the engine.
  * @param credentials the node's logins, which replace the user's. `skep deploy` learns this way whether a task needs
  * `--with-registry-auth`. A deployer's tasks never use them.
  */
@@ -106,8 +106,9 @@ async function inspectDistribution(
   const [, name = ''] = /^\/distribution\/([^?]+)\/json(\?|$)/.exec(request.url) ?? []
   const reference = parseImageReference(name)
   if (reference === undefined) throw badRequest('invalid reference format')
-  const own = await credentials?.find(reference.domain)
-  const login = own === undefined ? String(request.headers['x-registry-auth'] ?? '') : registryAuthHeader(own)
+  const nodeLogin = await credentials?.find(reference.domain)
+  const login =
+    nodeLogin === undefined ? String(request.headers['x-registry-auth'] ?? '') : registryAuthHeader(nodeLogin)
   const headers = { 'X-Registry-Auth': login }
   return engine.call(
     { method: 'GET', path: `/distribution/${name}/json`, headers },
@@ -124,15 +125,17 @@ export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }:
     const { pathname, searchParams } = new URL(request.url, 'http://engine')
     const ended = waitForResponseEnd(reply)
     const ref = searchParams.get('version') === buildKit ? null : searchParams.get('networkmode')
-    const isBuilt =
-      ref !== null &&
-      (await swarm.attachments?.build(ref, (network) => {
-        searchParams.set('networkmode', network)
-        if (!reply.raw.destroyed)
-          forwardToEngine(engine, request, reply, `${pathname}?${searchParams.toString()}`)
-        return ended
-      }))
-    if (isBuilt !== true) forwardToEngine(engine, request, reply)
+    const buildOn = (network: string) => {
+      searchParams.set('networkmode', network)
+      if (!reply.raw.destroyed)
+        forwardToEngine(engine, request, reply, `${pathname}?${searchParams.toString()}`)
+      return ended
+    }
+    if (ref !== null) {
+      const isBuilt = await swarm.attachments?.build(ref, buildOn)
+      if (isBuilt === true) return
+    }
+    forwardToEngine(engine, request, reply)
   })
 }
 

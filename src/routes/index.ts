@@ -76,13 +76,11 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   app.addContentTypeParser(
     '*',
     ({ access, definition, headers, routeOptions }: FastifyRequest, payload: IncomingMessage) => {
-      if (
-        definition.takesArchive &&
-        [archiveType, bytesType].some((type) => headers['content-type']?.startsWith(type))
-      )
-        return Promise.resolve(payload)
-      const { bytes = routeOptions.bodyLimit, values = definition.takesPorts && maxValuesWithPorts } =
-        access.bodyBound ?? {}
+      const isArchive = [archiveType, bytesType].some((type) => headers['content-type']?.startsWith(type))
+      if (definition.takesArchive && isArchive) return Promise.resolve(payload)
+      const bytes = access.bodyBound?.bytes ?? routeOptions.bodyLimit
+      const routeValues = definition.takesPorts ? maxValuesWithPorts : undefined
+      const values = access.bodyBound?.values ?? routeValues
       return readBody(context.env, payload, bytes, values)
     },
   )

@@ -22,7 +22,7 @@ const execShape = new Shape(
 
 /**
  * Forgets the execs of this node's engine when skepd restarts, as dockerd does. A restart cuts off an exec's output.
- * The docker CLI mistakes that for the end, inspects the exec, and would exit with 0 if the engine answered.
+ * The docker CLI mistakes that for the end, inspects the exec, and would exit with 0 if the engine responded.
  */
 export class LocalExecs {
   readonly #engine: Pick<HostEngine, 'call'>
@@ -43,7 +43,7 @@ export class LocalExecs {
     const [, startedId] = startPath.exec(path) ?? []
     if (startedId !== undefined) {
       this.#remember(startedId)
-      // Later execs may push out a long one before its client asks for the exit code.
+      // Remember it again at its end, because newer execs may have evicted a long-running one from the list.
       client.once('finish', () => this.#remember(startedId))
     }
     const [, id] = inspectPath.exec(path) ?? []
@@ -51,7 +51,9 @@ export class LocalExecs {
     const response = await this.#engine.call({ method: 'GET', path: `/exec/${id}/json` })
     const exec = response.status === 200 ? parseBody(response) : undefined
     if (!execShape.validate(exec) || this.#started.has(id)) return
-    if ((exec.OpenStdout || exec.OpenStderr) && (exec.Pid > 0 || exec.CanRemove))
+    const hasOutput = exec.OpenStdout || exec.OpenStderr
+    const hasStarted = exec.Pid > 0 || exec.CanRemove
+    if (hasOutput && hasStarted)
       throw new SwarmError(
         'NotFound',
         `No such exec instance: ${id}: it did not run through this skepd, or skepd has restarted and its output may be incomplete`,

@@ -8,13 +8,13 @@ export type ManagerCount = SwarmState['managers']
 export function listManagers(
   manager: ManagerReader,
 ): readonly { readonly node: Node; readonly status: ManagerStatus }[] {
-  return manager.view.nodes
-    .unsorted()
-    .filter(({ role }) => role === 'manager')
-    .flatMap((node) => {
-      const status = manager.managerStatus(node)
-      return status === undefined ? [] : [{ node, status }]
-    })
+  const managers = []
+  for (const node of manager.view.nodes.unsorted()) {
+    if (node.role !== 'manager') continue
+    const status = manager.managerStatus(node)
+    if (status !== undefined) managers.push({ node, status })
+  }
+  return managers
 }
 
 /** Counts all managers, and those that this manager sees as reachable. */

@@ -32,26 +32,25 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
     if (image !== undefined && parseImageReference(image) === undefined)
       throw badRequest(`"${image}" is not the name of an image`)
     const constraints = parseStoredConstraints({ Constraints: query.constraints })
-    const all = view.nodes.list().filter(({ witness }) => witness !== true)
-    const fitting = all.filter((node) => nodeMatches(constraints, node))
-    // A user may label the node only after the deployment.
-    const nodes = fitting.length > 0 ? fitting : all
+    const allNodes = view.nodes.list().filter(({ witness }) => witness !== true)
+    const fitting = allNodes.filter((node) => nodeMatches(constraints, node))
+    // If no node fits, ask all of them: the user may label a node only after the deployment.
+    const nodes = fitting.length > 0 ? fitting : allNodes
     const asked = mapLimit(nodes, nodesAtOnce, async (node) => {
       const named = { nodeId: node.id, hostname: getHostname(node) }
       const facts = await createInspector(context.env, access)(node, names.map(parseVolumeName))
       if (facts === undefined) return named
-      const where = (test: (data: DataFacts) => boolean) =>
-        facts.flatMap((data, at) => (test(data) ? (names[at] ?? []) : []))
-      return {
+      const selectPaths = (test: (data: DataFacts) => boolean) =>
+        names.filter((_name, index) => facts[index] !== undefined && test(facts[index]))
+      const result = {
         ...named,
-        paths: where(({ exists }) => exists),
-        shared: where(({ isLocal }) => !isLocal),
-        withData: where((data) => data.isLocal && mayHaveData(data)),
-        ...(image !== undefined &&
-          facts.some(mayHaveData) && {
-            repoDigests: await access.getCallee(node.id).call(volumeCalls.repoDigests, { image }),
-          }),
+        paths: selectPaths(({ exists }) => exists),
+        shared: selectPaths(({ isLocal }) => !isLocal),
+        withData: selectPaths((data) => data.isLocal && mayHaveData(data)),
       }
+      if (image === undefined || !facts.some(mayHaveData)) return result
+      const repoDigests = await access.getCallee(node.id).call(volumeCalls.repoDigests, { image })
+      return { ...result, repoDigests }
     })
     return sendJson(reply, { nodes: await Promise.all(asked) })
   })

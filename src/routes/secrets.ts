@@ -103,7 +103,6 @@ function selectByName<T extends Secret | Config>(objects: readonly T[], filters:
       prefixes.some((prefix) => name.toLowerCase().startsWith(prefix))
     return isSelected && filters.allowsLabels('label', spec.Labels)
   })
-  return filters.has('name') || filters.has('names')
-    ? selected.sort(byText(({ spec }) => spec.Name))
-    : selected
+  if (filters.has('name') || filters.has('names')) selected.sort(byText(({ spec }) => spec.Name))
+  return selected
 }

@@ -42,7 +42,9 @@ export type RequestOf<O> = FastifyRequest<
 >
 export type ReplyOf<O> = JsonReply<ResponseOf<O>>
 
-/** A reply is a thenable without a value. So a handler cannot return JSON that `sendJson` has not checked. */
+/**
+ * A handler must return the reply, never a value. That way it cannot send JSON that `sendJson` has not type-checked.
+ */
 type Handler<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => FastifyReply | Promise<FastifyReply | void>
 type Hook<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => Promise<unknown>
 
@@ -56,20 +58,18 @@ export function serve<const O extends RouteDefinition>(
   handler: NoInfer<Handler<O>>,
   onRequest?: NoInfer<Hook<O>>,
 ): void {
-  // Fastify cannot work out the types of a request while `O` is open.
+  // Fastify cannot infer the types of a request while `O` is generic.
   const typed = (request: FastifyRequest) => request as RequestOf<O>
   const operation = isOperation(definition) ? definition : undefined
   const [status = 200] = Object.keys(operation?.responses ?? {}).map(Number)
+  const hooks: ((request: FastifyRequest, reply: FastifyReply) => Promise<unknown>)[] = []
+  if (definition.hasSlashes) hooks.push(nameWildcard)
+  if (onRequest) hooks.push(async (request, reply) => onRequest(typed(request), reply))
   app.route({
     method: splitRoute(definition.route)[0],
     url: routerPath(definition),
     config: { definition },
-    onRequest: [
-      ...(definition.hasSlashes ? [nameWildcard] : []),
-      ...(onRequest
-        ? [async (request: FastifyRequest, reply: FastifyReply) => onRequest(typed(request), reply)]
-        : []),
-    ],
+    onRequest: hooks,
     preValidation: (operation && requestDecoder(operation)) ?? [],
     preHandler: (operation && createKeyCheck(operation)) ?? [],
     handler: (request, reply) => {
@@ -80,7 +80,7 @@ export function serve<const O extends RouteDefinition>(
   })
 }
 
-/** Registers a write and its `planOf` with one handler, which tells them apart by `request.definition.isReadOnly`. */
+/** Registers a write and its dry run with one handler, which tells them apart by `request.definition.isReadOnly`. */
 export function serveWithPlan<const O extends RouteDefinition>(
   app: FastifyInstance,
   write: O,

@@ -45,7 +45,7 @@ const loginsShape = new Shape(Type.Record(Type.String(), Type.Object({})))
 
 const longestAuthor = 100
 const longestMessage = 200
-/** Of `sources` as JSON. Each entry of a stack's history has a copy. */
+/** The maximum length of `sources` as JSON. It is limited because each entry of a stack's history has a copy. */
 const longestSources = 256 * 1024
 const messageText = (sent = '') => printable(sent, ' ').slice(0, longestMessage)
 
@@ -60,7 +60,7 @@ interface WantedStack {
   readonly warnings?: readonly string[]
   /** Returns the notes on mounts that a plan with these changes shows. */
   readonly notesOn?: (changes: readonly ReturnType<typeof described>[]) => readonly string[]
-  /** Applies if the request has none. */
+  /** The deployment's message, unless the request has its own. */
   readonly message?: string | undefined
   readonly rollbackTo?: number
   readonly rollbackFrom?: string
@@ -87,7 +87,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
   })
 
   serve(app, operations.model, async ({ access, params: { id: name }, query }, reply) => {
-    const found = findInHistory((await access.manager()).view, name, 'deployment', query.deployment)
+    const { view } = await access.manager()
+    const found = findInHistory(view, name, 'deployment', query.deployment)
     const deploymentId = getDeploymentId(found)
     if (found.model === undefined)
       throw notFound('stack', name, `deployment ${deploymentId} was not made from a Compose model`)
@@ -136,9 +137,10 @@ async function sendHistory(
   const { view } = await access.manager()
   const history = stackHistory(view, stackName)
   if (history.length === 0) throw stackNotFound(stackName)
-  // Each deployment may have a megabyte of specs, which must not pile up for a client that does not read.
+  // Encode the deployments one at a time. Each may have a megabyte of specs, which must not pile up for a slow client.
   const encode = ([at, state]: readonly [number, StackState]) => {
-    // A viewer's specs lack their values, so different ones may look alike.
+    // Find an earlier deployment with the same specs. Viewers get no `returnsTo`, because their specs are redacted, so
+    // different ones may look equal.
     const twin = history.slice(0, at).findLast(({ services }) => isDeepStrictEqual(services, state.services))
     const changes = serviceChanges(history[at - 1]?.services ?? [], state.services)
     const deployment = {
@@ -173,6 +175,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const { volumeNotes } = await import('../manager/data/plan-notes.js')
   const release = { services: stack.services, message: messageText(draft.message) }
   const shown = changes.map((change) => described(view, change, release))
+  const networkWarning = reachWarning(view)
   return {
     basis,
     changes: shown,
@@ -183,7 +186,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
       ...notes,
     ],
     unplaced,
-    warnings: [...warnings, reachWarning(view) ?? []].flat(),
+    warnings: networkWarning === undefined ? [...warnings] : [...warnings, networkWarning],
   }
 }
 
@@ -191,6 +194,8 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
   const { access, query, headers } = request
   const { basis, author = '' } = query
   const { name } = access.caller
+  // A caller with a certificate cannot claim to be someone else.
+  const authorName = isHostCaller(name) && author !== '' ? author : name
   const { result, earlier } = await writeOnce(request, async (manager) => {
     const draft = await draftOf(manager.view)
     const args = await buildDeployArguments(context, request, manager, draft)
@@ -202,7 +207,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
       registryAuths: registryAuths(headers['x-registry-config']),
       ...(basis !== undefined && { basis }),
       // Strip control characters, because other users see these texts in their terminals.
-      author: printable((isHostCaller(name) && author) || name).slice(0, longestAuthor),
+      author: printable(authorName).slice(0, longestAuthor),
       message: messageText(query.message ?? draft.message),
     })
     return {
@@ -212,7 +217,8 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
     }
   })
   const { changes = [], warnings = [] } = result ?? {}
-  const deployment = await awaitDeployment(context, request, (result ?? earlier?.request)?.deploymentId ?? '')
+  const deploymentId = (result ?? earlier?.request)?.deploymentId ?? ''
+  const deployment = await awaitDeployment(context, request, deploymentId)
   return { ...deployment, changes, warnings }
 }
 
@@ -232,7 +238,7 @@ function sentStack({
   }
 }
 
-/** Plans or deploys the Compose model in a request. A refusal of its specs then names the place in the model. */
+/** Plans or deploys the Compose model in a request. If a spec is refused, the error names the key in the model. */
 async function withModel<R extends RequestOf<typeof operations.plan | typeof operations.deploy>, T>(
   context: RouteContext,
   request: R,
@@ -376,14 +382,16 @@ function serviceChanges(
 ): readonly StackChange[] {
   const find = (specs: readonly ServiceSpec[], name: string) => specs.find(({ Name }) => Name === name)
   const names = new Set([...before, ...after].map(({ Name }) => Name))
-  return [...names].sort().flatMap((name): readonly StackChange[] => {
-    const [old, now] = [find(before, name), find(after, name)]
-    if (old === undefined) return [{ kind: 'service', name, action: 'create' }]
-    if (now === undefined) return [{ kind: 'service', name, action: 'remove' }]
-    return isDeepStrictEqual(old, now)
-      ? []
-      : [{ kind: 'service', name, action: 'update', before: old, after: now }]
-  })
+  const changes: StackChange[] = []
+  for (const name of [...names].sort()) {
+    const oldSpec = find(before, name)
+    const newSpec = find(after, name)
+    if (oldSpec === undefined) changes.push({ kind: 'service', name, action: 'create' })
+    else if (newSpec === undefined) changes.push({ kind: 'service', name, action: 'remove' })
+    else if (!isDeepStrictEqual(oldSpec, newSpec))
+      changes.push({ kind: 'service', name, action: 'update', before: oldSpec, after: newSpec })
+  }
+  return changes
 }
 
 function described(

@@ -29,7 +29,8 @@ export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): v
 
   serve(app, operations.info, async ({ access, query }, reply) => {
     const { swarm, daemon } = backend
-    // Docker's CLI needs no more to deploy a stack. The rest describes the host, or may name other stacks.
+    // A viewer or deployer gets only what Docker's CLI needs to deploy a stack. The rest describes the host or other
+    // stacks.
     if (access.restriction !== undefined)
       return sendUnchecked(reply, briefInfo(daemon, nodeInfo(swarm.status())))
     if (!query.skipEngine) return sendUnchecked(reply, await info(backend))
@@ -58,18 +59,16 @@ async function version({ engine, daemon }: Backend, asksEngine: boolean): Promis
   const response =
     latest === undefined ? { Version: daemon.version, Os: 'linux' } : (parseBody(latest) as Json)
   const versions = { ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }
-  const components = Array.isArray(response.Components) ? (response.Components as readonly Json[]) : []
+  const engineComponents = Array.isArray(response.Components) ? (response.Components as readonly Json[]) : []
+  const components = engineComponents.map((component) => {
+    if (component.Name !== 'Engine') return component
+    return { ...component, Details: { ...(component.Details as Json | undefined), ...versions } }
+  })
+  components.push({ Name: 'Skep', Version: daemon.version, Details: { GitCommit: daemon.gitCommit } })
   return {
     ...response,
     Platform: { Name: `Skep ${daemon.version}` },
-    Components: [
-      ...components.map((component) =>
-        component.Name === 'Engine'
-          ? { ...component, Details: { ...(component.Details as Json | undefined), ...versions } }
-          : component,
-      ),
-      { Name: 'Skep', Version: daemon.version, Details: { GitCommit: daemon.gitCommit } },
-    ],
+    Components: components,
     ...versions,
   }
 }
@@ -78,27 +77,25 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   const latest = await latestResponse(engine, '/info')
   // This comes last, because a node that retries its start can become `pending` again while the engine responds.
   await swarm.settled()
-  const own = swarmInfo(swarm)
+  const swarmSection = swarmInfo(swarm)
   const response = latest === undefined ? withoutEngine(daemon) : (parseBody(latest) as Json)
   const { Swarm: _engines, Warnings: engineWarnings, ...rest } = response
-  const warnings = [
-    ...(Array.isArray(engineWarnings) ? (engineWarnings as readonly string[]) : []),
-    ...(latest === undefined
-      ? [`WARNING: the container engine cannot be reached: ${engine.description}`]
-      : latest.isOld
-        ? [
-            `WARNING: the container engine is slow to answer, so its part may be out of date: ${engine.description}`,
-          ]
-        : []),
-    ...(own.Warnings ?? []),
-  ]
+  const warnings = Array.isArray(engineWarnings) ? [...(engineWarnings as readonly string[])] : []
+  if (latest === undefined) {
+    warnings.push(`WARNING: the container engine cannot be reached: ${engine.description}`)
+  } else if (latest.isOld) {
+    warnings.push(
+      `WARNING: the container engine is slow to answer, so its part may be out of date: ${engine.description}`,
+    )
+  }
+  warnings.push(...(swarmSection.Warnings ?? []))
   const engineLabels = Array.isArray(rest.Labels) ? (rest.Labels as readonly string[]) : []
   return {
     ...rest,
     Name: daemon.hostname,
     Labels: [...new Set([...engineLabels, ...daemon.labels])],
     Debug: daemon.debug || rest.Debug === true,
-    Swarm: own,
+    Swarm: swarmSection,
     Warnings: warnings.length === 0 ? null : warnings,
   }
 }
@@ -155,14 +152,13 @@ function swarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly s
   if (manager === undefined || cluster === undefined || status.error !== '')
     return { ...start, ...omitEmpty({ Cluster: manager && unknownCluster, Warnings: status.warnings }) }
   const managers = manager.view.nodes.list().filter(({ role }) => role === 'manager').length
-  const warnings = [
-    ...status.warnings,
-    ...(managers === 2 ? [twoManagersWarning] : []),
-    ...networksShortOfAddresses(manager.view).map(
-      ({ spec }) =>
-        `WARNING: network ${spec.Name} has less than a tenth of its addresses left. Move services to a larger network.`,
-    ),
-  ]
+  const warnings = [...status.warnings]
+  if (managers === 2) warnings.push(twoManagersWarning)
+  for (const { spec } of networksShortOfAddresses(manager.view)) {
+    warnings.push(
+      `WARNING: network ${spec.Name} has less than a tenth of its addresses left. Move services to a larger network.`,
+    )
+  }
   const counts = { Nodes: manager.view.nodes.size, Managers: managers }
   return {
     ...start,

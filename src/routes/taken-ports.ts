@@ -19,8 +19,8 @@ import type { RequestAccess } from './access/request-access.js'
 const nodesAtOnce = 100
 
 /**
- * Asks the nodes whether the ports that a stack newly publishes are free. A node that does not answer refuses nothing,
- * because it reports a taken port by itself later.
+ * Asks the nodes whether the ports that a stack newly publishes are free. Skips a node that does not respond, because
+ * it reports a taken port itself later.
  * @throws {SwarmError} InvalidArgument if a port is taken on any node, or in host mode on every node.
  */
 export async function checkPortsAreFree(
@@ -30,12 +30,9 @@ export async function checkPortsAreFree(
   stack: string,
   specs: readonly ServiceSpec[],
 ): Promise<void> {
-  const published = new Set(
-    [
-      ...view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports ?? []),
-      ...view.services.unsorted().flatMap((service) => listKeptPorts(view, service)),
-    ].map(publishedText),
-  )
+  const stackPorts = view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports ?? [])
+  const otherPorts = view.services.unsorted().flatMap((service) => listKeptPorts(view, service))
+  const published = new Set([...stackPorts, ...otherPorts].map(publishedText))
   const wanted = specs
     .flatMap(listPorts)
     .filter(({ port }) => port.port > 0 && !published.has(portText(port)))
@@ -53,15 +50,14 @@ export async function checkPortsAreFree(
   })
   const conflicts = groupBy((await Promise.all(asked)).flat(), ({ port }) => portText(port))
   for (const { name, port, isHostMode } of wanted) {
-    const all = conflicts.get(portText(port)) ?? []
-    const [first] = all
-    if (first === undefined || (isHostMode && new Set(all.map(({ node }) => node)).size < nodes.length))
-      continue
-    const { processName, address, isContainer } = first.port
-    // Only administrators may learn what runs on a host.
-    const owner = isContainer
-      ? 'a container'
-      : (access.restriction === undefined && printable(processName)) || 'a program'
+    const portConflicts = conflicts.get(portText(port)) ?? []
+    const [first] = portConflicts
+    if (first === undefined) continue
+    // In host mode, one node with a free port is enough.
+    const blockedNodes = new Set(portConflicts.map(({ node }) => node))
+    if (isHostMode && blockedNodes.size < nodes.length) continue
+    const { address } = first.port
+    const owner = describeOwner(first.port, access.restriction === undefined)
     const text = `port ${portText(port)} is already in use by ${owner} on ${getHostname(first.node)}, at ${address}; stop it, or publish another port or address`
     throw new SwarmError('InvalidArgument', `service ${name}: ${text}`, {
       details: { kind: 'service', name, field: 'EndpointSpec.Ports', text },
@@ -69,10 +65,18 @@ export async function checkPortsAreFree(
   }
 }
 
+/** Only administrators may learn which processes run on a host. */
+function describeOwner({ isContainer, processName }: TakenPort, isAdministrator: boolean): string {
+  if (isContainer) return 'a container'
+  const name = isAdministrator ? printable(processName) : ''
+  return name || 'a program'
+}
+
 function listPorts({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
   const publishAddrsFor = publishAddrsOfPorts(readValidLabel(Labels, 'skep.publish-addr') ?? [])
   return (EndpointSpec?.Ports ?? []).map(({ PublishedPort = 0, TargetPort = 0, Protocol, PublishMode }) => {
-    const [protocol, isHostMode] = [Protocol || 'tcp', PublishMode === 'host']
+    const protocol = Protocol || 'tcp'
+    const isHostMode = PublishMode === 'host'
     const at = isHostMode ? [] : publishAddrsFor(PublishedPort, TargetPort, protocol)
     return { name, isHostMode, port: { protocol, port: PublishedPort, at } satisfies WantedPort }
   })
@@ -83,18 +87,12 @@ function listPorts({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
  * hold any port.
  */
 function mayBelongToTask(view: View, { id }: Node, stack: string, port: TakenPort): boolean {
-  return (
-    port.isContainer &&
-    view.tasks
-      .by('node', id)
-      .filter(mayRun)
-      .some(
-        ({ endpoint, serviceAnnotations, spec }) =>
-          endpoint?.ports.some(
-            (published) => published.PublishMode === 'host' && publishedText(published) === portText(port),
-          ) ||
-          (serviceAnnotations.labels[stackLabel] === stack &&
-            spec.Networks?.some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')),
-      )
-  )
+  if (!port.isContainer) return false
+  for (const { endpoint, serviceAnnotations, spec } of view.tasks.by('node', id).filter(mayRun)) {
+    const hostPorts = (endpoint?.ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
+    if (hostPorts.map(publishedText).includes(portText(port))) return true
+    if (serviceAnnotations.labels[stackLabel] !== stack) continue
+    if (spec.Networks?.some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')) return true
+  }
+  return false
 }

@@ -21,11 +21,11 @@ export function locate(view: View, reference: string): TaskContainer | undefined
   const byName = view.tasks.get(name.slice(name.lastIndexOf('.') + 1))
   if (byName !== undefined && taskName(byName) === name) return getTaskContainer(byName)
   if (name.length < leastDigits || !/^[0-9a-f]+$/.test(name)) return undefined
-  const found = view.tasks
+  const matches = view.tasks
     .unsorted()
     .filter(({ status }) => status.container?.containerId.startsWith(name) === true)
-  const [task] = found
-  return task !== undefined && found.length === 1 ? getTaskContainer(task) : undefined
+  const [task] = matches
+  return task !== undefined && matches.length === 1 ? getTaskContainer(task) : undefined
 }
 
 function getTaskContainer(task: Task): TaskContainer | undefined {

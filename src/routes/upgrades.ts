@@ -85,7 +85,7 @@ async function prepare(
   const resolved = await names.resolveUrl(access, method, path)
   const call = remote.find(access, request.method ?? '', resolved)
   if (call !== undefined) remote.mustBeAllowed(call)
-  // An exec got its record when it was created.
+  // An exec got its audit record when it was created.
   if (definition !== relayedRoutes.startExec) accessCheck.note(access, request, { result: 'ok' })
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)
   await execs.admit(resolved, socket)

@@ -5,27 +5,27 @@ import type { ServiceSpec } from '../spec/index.js'
 export const userRoles = ['view', 'deploy', 'admin'] as const
 export type UserRole = (typeof userRoles)[number]
 
-/** The sender of an API request. It travels with a forwarded write. */
+/** The sender of an API request. A follower passes it to the leader with a forwarded write. */
 export interface ApiCaller {
   /** A user's name, `CN=NAME` for a client of `--tlsverify`, a `loginCallerName`, or `localCallerName`. */
   readonly name: string
   /** An IP address, or the kind of socket. */
   readonly from: string
-  /** The SHA-256 of the public key that a user has shown. Callers without it are administrators of the host. */
+  /** The SHA-256 of the public key in a user's certificate. Callers without one are administrators of the host. */
   readonly fingerprint?: string
 }
 
 /** The name of callers that have neither a certificate nor a login, such as containers. */
 export const localCallerName = 'local'
 
-/** Names a login of the host. No user's name has `=`, so a login never shares the records of a user. */
+/** Returns the caller name for a Unix login. A user's name cannot contain `=`, so the two never share audit records. */
 export const loginCallerName = (login: string): string => `login=${login}`
 
 /** Whether the caller with this name has shown no certificate. */
 export const isHostCaller = (name: string): boolean =>
   name === localCallerName || name.startsWith(loginCallerName(''))
 
-/** The service label with which nodes know that a deployer has written a spec. */
+/** The service label that tells nodes that a deployer wrote the spec. */
 export const confinedLabel = 'skep.confined'
 
 export function confined<S extends ServiceSpec>(spec: S): S {
@@ -53,15 +53,15 @@ export function isValidGrant(grant: string): boolean {
   )
 }
 
-/** Whether a valid grant would lead to the host, or to the containers of other stacks. */
+/** Whether a well-formed grant would give access to the host, or to the containers of other stacks. */
 export function isForbiddenGrant(grant: string): boolean {
   const paths = grantsOfKind([grant], 'mount').map((mount) => parseMountGrant(mount).path)
   return ['network=host', 'network=bridge'].includes(grant) || paths.some(isSystemPath)
 }
 
 /**
- * Whether a normalised path is, holds or lies in a directory with the engine's sockets, the kernel's files or other
- * stacks' data. A read-only mount protects none of them.
+ * Whether a normalised path overlaps a directory with the engine's sockets, the kernel's files or other stacks' data.
+ * Even a read-only mount of those is unsafe.
  */
 function isSystemPath(path: string): boolean {
   return systemDirectories.some(
@@ -84,7 +84,7 @@ export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): r
   return grants.flatMap((grant) => (grant.startsWith(`${kind}=`) ? grant.slice(kind.length + 1) : []))
 }
 
-/** Whether a name starts as Compose starts the names of a stack's objects. */
+/** Whether a name starts with `STACK_`, the prefix that Compose gives to a stack's objects. */
 export function isNamedAfter(stack: string, name: string): boolean {
   return name.startsWith(`${stack}_`)
 }

@@ -1,5 +1,5 @@
-// Viewers and deployers must not learn the names in other stacks. Nothing edits a text for them later, so code that
-// finds an object in the whole store checks the readers' visibility before it names that object.
+// Viewers and deployers must not learn the names in other stacks. Texts are never redacted afterwards, so code that
+// builds a text from the whole store must check the visibility before it names an object.
 import { taskName, type Task } from '../objects.js'
 import { stackLabel } from '../stacks/stack.js'
 
@@ -16,8 +16,9 @@ export const hidden = '(hidden)'
 export const fullVisibility: Visibility = { includes: () => true }
 
 /**
- * Returns the visibility for a text that is stored with an object of this stack. The stack may get users later. Without
- * a stack, only those who see everything see the object.
+ * Returns the visibility for a text that is stored with an object of this stack. It always hides other stacks, because
+ * the stack may get users later. For an object without a stack it hides nothing, because only users who see everything
+ * can read that object.
  */
 export function getStackVisibility(own: string | undefined): Visibility {
   return { includes: (stack) => own === undefined || stack === own }

@@ -158,7 +158,7 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
 /** These tags select the snapshots of one job. */
 export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
 export const replicaTag = (jobId: string): string => `replica=${jobId}`
-/** Returns the restic tag of the snapshots that a replica's failover may restore. @param subject see `subjectOf`. */
+/** Returns the restic tag of the snapshots that a replica's failover may restore. @param subject see `getBackupSubject`. */
 export const subjectTag = (subject: string): string =>
   `subject=${createHash('sha256').update(subject).digest('hex').slice(0, 12)}`
 

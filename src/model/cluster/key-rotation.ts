@@ -28,7 +28,7 @@ export interface KeyRotation {
   readonly startedAtMs: number
   /** The last step that was committed. */
   readonly step: RotationStep
-  /** The root that must go. Absent if Skep cannot replace it. */
+  /** The root CA certificate to replace. Absent if Skep cannot replace it. */
   readonly oldRootPem?: string
   /** When the step `swarm` revoked the credentials of all users. */
   readonly usersEndedAtMs?: number

@@ -7,8 +7,8 @@ const hiddenPath = '/(hidden)'
 
 /**
  * Moves the URLs of `skep.notify` and its heartbeat out of a swarm's spec, because anyone who knows them can post to
- * the chat or fake a heartbeat. A label keeps only the host. A client that sends it back keeps the URL. A new URL is
- * notified of all current problems.
+ * the chat or fake a heartbeat. The label keeps only the host. If a client sends that shortened label back, the stored
+ * URL stays. A new URL gets notifications for all current problems.
  * @throws {SwarmError} InvalidArgument. The message does not repeat the URL, because it goes into the audit log.
  */
 export function withHiddenUrl(

@@ -11,7 +11,8 @@ export interface TemplateFunction {
   /** The type of the remaining arguments, if the function is variadic. */
   readonly rest?: Parameter
   /**
-   * @param steps the evaluator has paid for reading each argument once. A function pays for what it does beyond that.
+   * @param steps the budget. The evaluator has charged it for reading each argument once. A function must charge for
+   * any further work.
    * @throws {Error} with the same message as Go's function.
    */
   readonly call: (args: readonly TemplateValue[], steps: Steps) => TemplateValue

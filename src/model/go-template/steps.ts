@@ -5,8 +5,8 @@ const charactersPerStep = { copy: 200, work: 5 }
 export class OutOfSteps extends RangeError {}
 
 /**
- * Limits the time and memory of templates. Go has no such limit. One step takes about a microsecond. Callers pay before
- * they work, so that no single call can exceed the limit by much.
+ * Limits the time and memory of templates. Go has no such limit. One step takes about a microsecond. Callers charge
+ * steps before they do the work, so that no single call can exceed the limit by much.
  */
 export class Steps {
   readonly #most: number

@@ -48,8 +48,8 @@ function pinnedDigest(labels: Labels, task: TaskSpec | undefined): string | unde
  * the image by tag, because the tag is the same on all nodes, while image IDs differ between engines.
  * @param role which tag to return. `image` is the normal tag, on every node that has the image. `copy` marks an image
  * that Skep copied to this node. `unused` is a placeholder that keeps the engine from deleting a user's image when Skep
- * removes its other tags. `pinned` stands for a registry's name, which only a pull can give. It takes the image's cache
- * key.
+ * removes its other tags. `pinned` replaces the name of a registry's image, which only a real pull can set. For
+ * `pinned`, pass the image's cache key as `digest`.
  */
 export function localImageTag(
   digest: string,

@@ -1,7 +1,7 @@
 import { compareVersions } from '../api-version.js'
 import { parseImageReference } from './image-reference.js'
 
-/** A program whose image Skep chooses. */
+/** An application, such as Traefik, whose image Skep chooses. */
 export interface SystemImage {
   readonly name: string
   readonly repository: string
@@ -23,7 +23,7 @@ export const systemImages = {
     formerTags: ['v3.7.1'],
     oldestSafe: '3.7.13',
   },
-  // 0.18.0 stopped the sizes of chunks from revealing which files a repository has.
+  // Before 0.18.0, the sizes of chunks could reveal which files a repository contains.
   restic: {
     name: 'restic',
     repository: 'docker.io/restic/restic',
@@ -43,7 +43,10 @@ export function isFollowed({ tag, formerTags }: SystemImage, image: string): boo
   return [tag, ...formerTags].includes(parseImageReference(image)?.tag ?? '')
 }
 
-/** Returns the version or series in a tag, such as `3.7` for `traefik:v3.7`. An image with another name may count otherwise. */
+/**
+ * Returns the version or series in a tag, such as `3.7` for `traefik:v3.7`. Ignores an image with another name, whose
+ * versions may be numbered differently.
+ */
 export function versionInTag({ name }: SystemImage, image: string): string | undefined {
   const { path = '', tag = '' } = parseImageReference(image) ?? {}
   return path.split('/').at(-1) === name.toLowerCase()

@@ -52,7 +52,9 @@ const ofContainer = { of: ['container'], actsOn: 'containers' } as const
 const replacingTasks = { of: ['service'], actsOn: 'containers' } as const
 const runOption = (flag: string) => ({ ...replacingTasks, doc: `[\`docker run --${flag}\`](containers.md)` })
 
-/** Every label of Skep. The checks, the errors, the gates for versions and docs/reference/labels.md follow from this table. */
+/**
+ * Every label of Skep. Validation, errors, version gates and docs/reference/labels.md are all derived from this table.
+ */
 export const labelTable = {
   'skep.access.listen': {
     ...ofSwarm,

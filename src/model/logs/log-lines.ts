@@ -2,18 +2,18 @@ import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { LogBatch, TaskLogMessage } from './logs.js'
 
-/** Containers choose their lines, so a reader holds only this much of unfinished ones. */
+/** Limits the memory for unfinished lines, because a container can write lines of any length. */
 const maxBufferedBytes = 8 * 1024 * 1024
 /** An estimate of the memory that a part needs beside its data. */
 const partOverheadBytes = 128
-/** A prompt, or the last words of a program, may never get a newline. */
+/** An unfinished line is sent after this pause, because a prompt or a process's last output may never get a newline. */
 const pauseMs = 1000
 const newline = Buffer.from('\n')
 
 interface OpenLine extends Omit<TaskLogMessage, 'data'> {
   readonly parts: Buffer[]
   bytes: number
-  /** The time spent waiting for the log since the last part. A slow reader adds nothing to it. */
+  /** How long the reader has waited for the log since the last part. Time lost to a slow client does not count. */
   waitedMs: number
 }
 

@@ -14,7 +14,7 @@ import type { PortConfig } from '../spec/index.js'
 export interface DataPathDescription {
   /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
-  /** Set behind NAT: the host's own address, which other nodes see as another one. */
+  /** Set behind NAT: the address on the host's own interface. Other nodes see a different one. */
   readonly localAddr?: string
   /** Only with `localAddr`: the `HOST:PORT` at which other managers would have to reach this node. */
   readonly advertiseAddr?: string
@@ -36,7 +36,7 @@ export interface DataPathDescription {
   readonly encryption?: EncryptionProgress
   /** Set if the node's containers are simulated. Real nodes send them no traffic. */
   readonly simulated?: true
-  /** Warnings for operators, one sentence each, such as a published port that another program uses. */
+  /** Warnings for operators, one sentence each, such as a published port that another process uses. */
   readonly warnings?: readonly string[]
   /** The parts of the node's data plane that are broken now. Absent if there are none. */
   readonly faults?: readonly DataPathFault[]
@@ -151,8 +151,8 @@ export interface DataPathService {
   /** The service's stack. Its tasks prefer the names of that stack. Absent in the ingress network. */
   readonly stack?: string
   /**
-   * The number of forced updates. A new one makes nodes claim a port that a host program has released. Only in the
-   * ingress network, and absent if 0.
+   * The number of forced updates. When it grows, nodes try again to claim a port that a host process was using. Only in
+   * the ingress network, and absent if 0.
    */
   readonly forcedUpdates?: number
   /** Set if the service stands for one container of Compose. Inside its tasks, `names` resolve to the task itself. */

@@ -25,7 +25,7 @@ export type EncryptionPhase = (typeof encryptionPhases)[number]
 
 /** A node's progress while the swarm switches its encryption on or off. */
 export interface EncryptionProgress {
-  /** The phase that the node's kernel has. */
+  /** The phase that the node has applied to its kernel. */
   readonly phase: EncryptionPhase
   /** The IDs of the nodes that this one reaches now, but would not after the switch. */
   readonly unreachable: readonly string[]

@@ -14,7 +14,7 @@ export interface TakenPort extends Omit<WantedPort, 'at'> {
   readonly address: string
   /** Empty for a socket of the kernel. */
   readonly processName: string
-  /** True if the program runs in a container, or holds the port for one. */
+  /** True if the process runs in a container, or holds the port for one. */
   readonly isContainer: boolean
 }
 
@@ -24,5 +24,5 @@ export const portText = ({ port, protocol }: Omit<WantedPort, 'at'>): string => 
 export const publishedText = ({ PublishedPort: port = 0, Protocol }: PortConfig): string =>
   portText({ port, protocol: Protocol || 'tcp' })
 
-/** How long a published port stays free for a program of the host that had it first, and may be restarting. */
+/** How long Skep leaves a published port to a host process that had it first, in case that process is restarting. */
 export const portKeptMinutes = 5

@@ -5,7 +5,7 @@ import type { Meta } from './meta.js'
 export interface BackupTarget {
   /** In restic's syntax. The repositories are directories below it. */
   readonly url: string
-  /** The content of the user's credentials file. See `variablesOf`. */
+  /** The content of the user's credentials file. See `toEnvironment`. */
   readonly credentials: string
   /** The main key, as `SWMKEY-1-…`. Each repository's password is derived from it. */
   readonly key: string
@@ -29,7 +29,7 @@ export interface BackupJob extends Meta {
   readonly scheduledAfterMs: number
   /** Set while a run is due, but has not started. */
   readonly isRequested?: true
-  /** When the first request since the last success came, in cluster time. */
+  /** When a run was first requested after the last success, in cluster time. */
   readonly dueSinceMs?: number
   readonly run?: BackupRun
   /** Set from a failure until the next success. `retryAtMs` is in cluster time. */
@@ -62,13 +62,13 @@ export interface SavedSnapshot {
   readonly id: string
   /** See `repositoryAccess`. */
   readonly generation: number
-  /** See `subjectOf`. */
+  /** Identifies the saved directories. See `getBackupSubject`. */
   readonly subject: string
   readonly atMs: number
   readonly clusterMs: number
 }
 
-/** The steps of a running job, in their order. Only `mode=stop` has the third, and `mode=live` lacks the fourth. */
+/** The steps of a running job, in order. Only `mode=stop` has `stopping`, and `mode=live` has no `copying changes`. */
 export const backupSteps = ['preparing', 'copying', 'stopping', 'copying changes', 'finishing'] as const
 
 export interface BackupRun extends TransferProgress {

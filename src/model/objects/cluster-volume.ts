@@ -13,8 +13,8 @@ export interface Volume extends Meta {
   /** The nodes that need the volume, and the publish state on each. */
   readonly publishStatus?: readonly VolumePublishStatus[]
   /**
-   * The nodes that may have the volume, whatever `publishStatus` says, because a restore or recovery has lost the latest
-   * writes. No task mounts the volume until each has confirmed. Absent instead of empty.
+   * The nodes to which the volume may be attached although `publishStatus` does not say so, because a restore or
+   * recovery has lost the latest writes. No task mounts the volume until each of them has confirmed. Never empty.
    */
   readonly unconfirmed?: readonly UnconfirmedNode[]
   readonly pendingDelete?: boolean

@@ -10,7 +10,7 @@ export type DataWait =
   | { readonly kind: 'leased'; readonly copy: Copy }
   /** Another task shares a volume, and has yet to confirm where that is. */
   | { readonly kind: 'unrecorded'; readonly taskName: string }
-  /** These nodes may have the volume, but did not answer. */
+  /** These nodes may have the volume, but did not respond. */
   | {
       readonly kind: 'unsearched'
       readonly volume: Pick<Copy, 'type' | 'source'>
@@ -22,7 +22,7 @@ export type DataWait =
       readonly volume: Pick<Copy, 'type' | 'source'>
       readonly hostnames: readonly string[]
     }
-  /** Another service runs the same program on the volume. */
+  /** Another service runs the same application on the volume. */
   | {
       readonly kind: 'duplicate'
       readonly volume: Pick<Copy, 'type' | 'source'>
@@ -35,7 +35,10 @@ export type DataWait =
       readonly newerOn?: NodeRef
       readonly seenOn?: FoundDirectory
     }
-  /** The task needs two copies on different nodes. `oldSinceMs` is set if `stays` is beside an old copy of `moves`. */
+  /**
+   * The task needs two copies that are on different nodes. `oldSinceMs` is set if the node of `stays` also has an
+   * outdated copy of `moves`.
+   */
   | { readonly kind: 'apart'; readonly stays: Copy; readonly moves: Copy; readonly oldSinceMs?: number }
   /** The copy's node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
   | { readonly kind: 'down' | 'removed'; readonly copy: Copy; readonly sameHostnameNodeId?: string }

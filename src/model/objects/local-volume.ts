@@ -38,9 +38,14 @@ export interface LocalVolume extends Meta {
    * For an unconfirmed copy: another node that has its directory. That may be the same host after a rejoin, or a clone.
    */
   readonly seenOn?: FoundDirectory
-  /** The nodes that have not answered since a restored swarm chose these files, whose marker was then from `atMs`. */
+  /**
+   * The nodes that have not responded since a restored swarm chose this copy. `atMs` is its marker's time at that
+   * choice.
+   */
   readonly unsearched?: { readonly nodes: readonly NodeRef[]; readonly atMs: number }
-  /** With `oldSinceMs`: a restored swarm has started on older files than these. Set until a user uses or forgets them. */
+  /**
+   * With `oldSinceMs`: a restored swarm started on an older copy than this one. Set until a user uses or forgets it.
+   */
   readonly isNewer?: true
   /** The newest marker that the node has reported. Absent if the data may never have existed. */
   readonly marker?: DataMarker

@@ -12,7 +12,7 @@ export interface Service extends Meta, Release {
    * that worked, or if none has worked yet.
    */
   readonly good?: GoodRelease
-  /** The other releases that held a slot when the spec last changed, the newest first. They go when an update has worked. */
+  /** The other releases that had a slot when the spec last changed, newest first. Cleared when an update succeeds. */
   readonly slotReleases?: readonly Release[]
   readonly previousSpec?: WithName<ServiceSpec>
   readonly previousSpecVersion?: number
@@ -26,15 +26,17 @@ export interface Service extends Meta, Release {
   readonly previousRegistryAuth?: string
   /** Set if a user has stopped the service. No task runs until a user starts it or changes its spec. */
   readonly isStopped?: true
-  /** Set if the service was switched off before it got its release. An automatic rollback then stops it again. */
+  /**
+   * Set if the service was stopped or scaled to zero before this release. An automatic rollback then stops it again.
+   */
   readonly wasStopped?: true
   /** Set if a rollback has returned a job to a release that had completed before. No task runs for that release. */
   readonly isComplete?: true
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. */
   readonly rebalanceRequestedMs?: number
-  /** The URLs of a site that have answered the leader's probe at least once with a status below 500. */
+  /** The URLs of a site that have responded to the leader's probe at least once with a status below 500. */
   readonly workingUrls?: readonly string[]
-  /** The URLs of a site that have answered the leader's last probe with 5xx. */
+  /** The URLs of a site that responded to the leader's last probe with 5xx. */
   readonly errorResponses?: readonly { readonly url: string; readonly status: number }[]
   readonly outage?: SiteOutage
   /** Set if `skep deploy` has deployed the service. */
@@ -61,7 +63,9 @@ export interface Release {
 export interface GoodRelease extends Release {
   /** When a newer release replaced it as the service's spec, in cluster time. */
   readonly untilMs: number
-  /** The `specVersion` of the newest release that has run on the service's data since. New slots get that one instead. */
+  /**
+   * The `specVersion` of a newer release that has already run on the service's data. New slots start with that release.
+   */
   readonly versionOnData?: number
 }
 
@@ -101,7 +105,7 @@ export interface UpdateStatus {
   readonly cause?: DeploymentCause
   /** Set after an automatic rollback, until a task that it has started is healthy. Until then, it can still fail. */
   readonly isUnconfirmed?: true
-  /** Set if the previous release has failed in the automatic rollback, so that this one has come back. */
+  /** Set if the automatic rollback failed too, so that the service has returned to the new release. */
   readonly previousFails?: true
   /** Why the update was rolled back although no task failed: it timed out, or its canary failed requests. */
   readonly rollbackReason?: string

@@ -39,9 +39,9 @@ export interface StackSource {
   readonly repositoryPath?: string
   /** The Compose files, in their order. `-` is standard input. */
   readonly files: readonly string[]
-  /** False if Compose's default names have found the files. */
+  /** False if the files were found by Compose's default names, such as `compose.yaml`. */
   readonly namesFiles: boolean
-  /** Each has the names of those of its variables that the Compose files mention. */
+  /** Each lists the names of its variables that the Compose files use. */
   readonly envFiles: readonly { readonly path: string; readonly variables: readonly string[] }[]
   readonly profiles: readonly string[]
 }

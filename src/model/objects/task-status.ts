@@ -65,7 +65,7 @@ export interface DataReport {
 export interface MountFiles {
   /** The index in the spec's `Mounts`. */
   readonly index: number
-  /** `unknown` if the node could not see all files in time. Only `unchanged` ever changes. */
+  /** `unknown` if the node could not check all files in time. `changed` and `unknown` are final. */
   readonly state: 'unchanged' | 'changed' | 'unknown'
   /** With `unchanged`: the hash of the files. It is in the status, so that it outlasts a restart of skepd. */
   readonly fingerprint?: string
@@ -82,7 +82,7 @@ export interface DataFault {
 
 /** The state of a running HTTPS proxy. */
 export interface ProxyReport {
-  /** Set while it neither answers nor uses CPU time, as after `docker pause`. */
+  /** Set while it neither responds nor uses CPU time, as after `docker pause`. */
   readonly frozen?: true
   /** The `Sites.protections` that it has loaded. Absent until it has loaded its first routes. */
   readonly protections?: readonly string[]
@@ -96,7 +96,7 @@ export interface ContainerStatus {
   readonly startedAtMs?: number
   /** The version that a proxy's Traefik prints, such as `3.7.1`. */
   readonly proxyVersion?: string
-  /** How long before the engine's first health check an early one has passed. At most `maxPassedEarlyMs`. */
+  /** How much earlier than the engine's first health check Skep's own check passed. At most `maxPassedEarlyMs`. */
   readonly passedEarlyMs?: number
   /** Set once the container has started. Never empty. */
   readonly volumes?: readonly AnonymousVolume[]
@@ -114,7 +114,7 @@ export interface PortFault {
   readonly text: string
   /** Set if the container listens on another port or address. Otherwise, it may still be starting. */
   readonly listensElsewhere?: true
-  /** Set if a site accepts connections, but answers that it is unavailable. */
+  /** Set if a site accepts connections, but responds that it is unavailable. */
   readonly isUnavailable?: true
 }
 

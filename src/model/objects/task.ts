@@ -65,15 +65,15 @@ export interface TaskOrigin {
 /** How the task takes over its slot in an update or a move. The orchestrator writes it. */
 export interface TaskRollout {
   /**
-   * Absent if the task holds its slot, or did so until it ended. A `candidate` holds nothing until it is committed, and
-   * the tasks that held the slot until then are `displaced`.
+   * Absent if this is the slot's current task, or was until it ended. A `candidate` may replace the current task. Once
+   * it has, the tasks that it replaced are `displaced`.
    */
   readonly role?: 'candidate' | 'displaced'
-  /** The `specVersion` of the release that gets the slot back if this task's program never starts. */
+  /** The `specVersion` of the release that gets the slot back if this task's process never starts. */
   readonly returnsTo?: number
   /** Set with `returnsTo` once the desired state has been RUNNING. */
   readonly wasToldToRun?: true
-  /** Set if a rollback has created the candidate. It keeps that order, even if the rollback completes before its commit. */
+  /** Set if a rollback created the candidate. It keeps the rollback's `Order`, even if the rollback completes first. */
   readonly isRollback?: true
   readonly predecessor?: Predecessor
   readonly overlap?: Overlap
@@ -114,7 +114,7 @@ export interface KeptVolume extends AnonymousVolume {
 
 /** The state that `manager/data` keeps for a task with local volumes or bind mounts. */
 export interface TaskData {
-  /** Set once the leader has searched the nodes for the task's unknown data: the IDs of those that did not answer. */
+  /** Set once the leader has searched the nodes for the task's unknown data: the IDs of those that did not respond. */
   readonly unsearchedNodes?: readonly string[]
   /** The task's data mounts by index, with what the node must find in each. All other mounts are scratch. */
   readonly expected?: readonly (ExpectedData & { readonly index: number })[]
@@ -136,7 +136,7 @@ export interface RequestedActions {
   readonly moveTo?: { readonly nodeId: string; readonly sinceMs: number }
   /** Tells users why the managers stopped the task. Later status reports from the node do not overwrite it. */
   readonly stopReason?: string
-  /** Replaces the `StopGracePeriod` of the spec, because a user has given a stop or a restart this time. */
+  /** The timeout that a user gave for a stop or a restart. It overrides the spec's `StopGracePeriod`. */
   readonly stopSeconds?: number
 }
 

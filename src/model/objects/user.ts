@@ -2,7 +2,7 @@ import type { UserRole } from '../access/access.js'
 import type { RequestKey } from '../access/request-key.js'
 import type { Meta } from './meta.js'
 
-/** A person or program that may use the API through the port for users. The ID is its name. */
+/** A person or client that may use the API through the port for users. The ID is its name. */
 export interface User extends Meta {
   readonly role: UserRole
   /** Empty for an administrator, and for a viewer of all stacks. */

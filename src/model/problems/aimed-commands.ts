@@ -2,11 +2,11 @@ import { commandLine, type Argv } from '../text/shell.js'
 
 /**
  * Adds `--context` or `-H` to the commands in remedies, so that they reach the reader's swarm. skepd writes most
- * remedies, and cannot know these flags. Its texts go to Docker's clients too, so they cannot contain markup. This file
- * therefore finds commands by their words.
+ * remedies, and cannot know these flags. It cannot mark the commands either, because Docker's clients show the same
+ * texts. So this file recognises commands by their words.
  */
 
-/** The flags with which each program reaches a swarm. They are empty if it needs none. */
+/** The flags with which `docker` and `skep` reach a swarm. They are empty if none are needed. */
 export type TargetFlags = Readonly<Record<'docker' | 'skep', Argv>>
 
 /** The commands that act on the swarm. Those for one host, such as `docker volume rm`, run on that host. */

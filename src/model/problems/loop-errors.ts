@@ -7,7 +7,7 @@ import { printable } from '../text/printable.js'
 export interface LoopError {
   /** Such as `scheduler`. */
   readonly loop: string
-  /** The object's ID. A service stands for its slots, tasks and data. */
+  /** The object's ID. Errors of a service's slots, tasks and data are reported under the service's ID. */
   readonly key: string
   readonly error: string
 }

@@ -1,8 +1,8 @@
 import { SwarmError, type ErrorCode, type ErrorRemedy } from '../errors.js'
 import { commandLine, inline, type Argv } from '../text/shell.js'
 
-// A refusal reaches terminals, logs and stored statuses, so its message names flags and commands. Skep's own routes
-// serve programs that have neither. They show each remedy in the API's words, and `skep` changes them back.
+// An error's message names CLI flags and commands, because people read it in terminals, logs and statuses. API clients
+// have neither, so Skep's own routes reword each remedy in the API's terms, and `skep` translates it back.
 
 /** A parameter or member of the request. Its flag has the same name: `--leave-data` for `leaveData`. */
 export function option(name: string, values?: readonly string[]): ErrorRemedy {

@@ -3,7 +3,10 @@ import type { UpdateConfig } from '../spec/index.js'
 
 const defaultMonitorMs = 5000
 
-/** The most that an early health check prolongs the monitor period. It is Docker's default interval between checks. */
+/**
+ * The maximum time that an early health check adds to the monitor period. It is Docker's default interval between
+ * checks.
+ */
 export const maxPassedEarlyMs = 30_000
 
 /** How long a new task must run to count as a success. */

@@ -48,7 +48,7 @@ export interface OneOff {
   readonly changes: ContainerSpec
 }
 
-/** Returns a job that runs a service's container once. No port, DNS name or proxy leads the service's clients there. */
+/** Returns a job that runs a service's container once. It has no ports, DNS names or routes, so it gets no traffic. */
 export function oneOffSpec(
   service: { readonly id?: string; readonly spec: ServiceSpec },
   { suffix, slot, changes }: OneOff,

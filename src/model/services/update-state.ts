@@ -1,4 +1,4 @@
-/** What the state of a service's update means. Other code asks these questions, and never compares the states. */
+/** The meaning of an update's state. Other code uses these traits, and never compares the states themselves. */
 
 export interface UpdateTraits {
   /** A `paused` update waits for a new spec, because too many of its tasks have failed. */

@@ -14,8 +14,8 @@ export function mayComplete({ origin, spec }: Pick<Task, 'origin' | 'spec'>): bo
 }
 
 /**
- * Returns the host name that all tasks of a replica share, such as `shop-broker-1-3fa9c2d1`, if they keep files. Programs
- * such as RabbitMQ name their data after it. The hash keeps it apart from the names of other services.
+ * Returns the host name that all tasks of a replica share, such as `shop-broker-1-3fa9c2d1`, if they keep files.
+ * Applications such as RabbitMQ name their data after it. The hash makes it unique among services.
  */
 export function keptHostname(task: ComposeTask): string | undefined {
   const { origin, spec, serviceAnnotations, slot, nodeId } = task

@@ -88,9 +88,15 @@ export interface Attempt {
   readonly pruned: readonly Pruned[]
   /** The names of the services that were removed first, because new ones needed their ports, routes or data. */
   readonly displaced?: readonly string[]
-  /** The names of the services that were switched off before it. If a new release fails, they stop again and leave this list. */
+  /**
+   * The names of the services that were stopped or scaled to zero before this deployment. If a new release fails, they
+   * stop again and leave this list.
+   */
   readonly resumed?: readonly string[]
-  /** The number of the last deployment that had worked when this attempt began. Its own if that had the same specs. */
+  /**
+   * The number of the last deployment that had worked when this attempt began. It is this entry's number if the specs
+   * are the same.
+   */
   readonly lastGood?: number
   /** Set if it returns the stack to an earlier deployment. */
   readonly isRollback?: true

@@ -20,7 +20,7 @@ export interface ServiceEffect {
   readonly sharedData: readonly string[]
 }
 
-/** Whether users should look twice, because something becomes unreachable, or files are at risk. */
+/** Whether the effect deserves a warning, because something becomes unreachable, or files are at risk. */
 export function isDisruptive(effect: ServiceEffect): boolean {
   return isDown(effect.downtime) || isLasting(effect)
 }

@@ -1,6 +1,6 @@
 /**
- * Handles the characters with which a text can steer a terminal or mislead its reader: control characters, the controls
- * of the text's direction, Unicode's line separators, and lone surrogates.
+ * Handles the characters with which a text can control a terminal or mislead its reader: control characters,
+ * bidirectional controls, Unicode's line separators, and lone surrogates.
  */
 
 /**

@@ -1,6 +1,6 @@
 import { foreignLineBreak, replaceUnprintable } from './printable.js'
 
-/** A program and its arguments. It stays a list until `commandLine` or `inline` shows it to a person. */
+/** A command and its arguments. It stays a list until `commandLine` or `inline` shows it to a person. */
 export type Argv = readonly string[]
 
 /** Options with their values. True is a flag. False and undefined leave the option out. */
@@ -55,8 +55,8 @@ export function commandLine(command: Argv): string {
 }
 
 /**
- * Writes a command for the middle of a sentence: `'skep run backup'`. If the command has quotes of its own, it gets
- * marks that mean nothing to a shell, because a second pair of quotes would undo the first.
+ * Quotes a command for the middle of a sentence: `'skep run backup'`. A command that contains quotes gets curly quotes
+ * instead, because a pasted second pair of straight quotes would cancel the first.
  */
 export function inline(command: Argv): string {
   const line = commandLine(command)

@@ -1,7 +1,7 @@
 /**
- * The part of a JSON schema that gives a value its static type. It allows any word, format and further field, because a
- * newer skepd may know more of them. `skep` checks replies with it, because loading and compiling a `Shape` takes longer
- * than most commands.
+ * The part of a JSON schema that determines a value's static type. It ignores enums, formats and extra fields, because
+ * a newer skepd may know more of them. `skep` checks responses with it, because loading and compiling a `Shape` takes
+ * longer than most commands.
  */
 export interface Structure {
   /** Any value, if absent. */

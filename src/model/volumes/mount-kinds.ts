@@ -50,7 +50,7 @@ function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
   )
 }
 
-/** Cached, because each task asks for each of its mounts. `e2e/attacks/users` has 5,000 of them. */
+/** Cached, because it is needed for each mount of each task. A service in `e2e/attacks/users` has 5,000 mounts. */
 const commonTargetsOf = memoize(
   (spec: ServiceSpec): ReadonlySet<string> =>
     new Set(listSpecMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
@@ -76,8 +76,8 @@ export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readon
 }
 
 /**
- * Returns the label that frees a service from these mounts, such as `skep.scratch=/cache`. Undefined if there are none,
- * or if the label cannot name one of them: `/a,/b` would declare two other mounts scratch.
+ * Returns the label that declares these mounts as scratch, such as `skep.scratch=/cache`. Undefined if there are none,
+ * or if the label cannot name one of them: the path `/a,/b` would be read as two other mounts.
  */
 export function scratchLabel(
   spec: ServiceSpec,

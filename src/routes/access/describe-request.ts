@@ -10,7 +10,7 @@ import { isOperation } from '../schema/operation.js'
 
 const kind = '(container|image|volume|network|plugin)s'
 
-/** The words for the requests of an engine. The first pattern that matches counts. */
+/** Audit log phrases for the engine's requests. The first pattern that matches wins. */
 const phrases = Object.entries({
   '\\w+ /containers/(.+)/attach(/ws)?': 'attach to container $1',
   'POST /containers/(.+)/exec': 'exec in container $1',
@@ -29,13 +29,13 @@ const phrases = Object.entries({
   [`DELETE /${kind}/(.+)`]: 'remove $1 $2',
 }).map(([pattern, words]) => ({ pattern: new RegExp(`^${pattern}$`), words }))
 
-/** The parameters that name an object. Others may have secrets, such as the arguments of a build. */
-const naming = (path: string) => (path === '/build' ? ['t'] : ['name', 'fromImage', 'container'])
+/** Returns the query parameters that name an object. Others may contain secrets, such as the arguments of a build. */
+const listNameParameters = (path: string) => (path === '/build' ? ['t'] : ['name', 'fromImage', 'container'])
 
 /**
  * Says what a request does, for the audit log: `stop container shop_web.1.x`. It never reads the body.
- * @param route gives the words for Skep's own routes. An upgrade has none.
- * @param view names the containers of tasks. Leave it out if the caller may not see all stacks.
+ * @param route provides the summary of one of Skep's own routes. An upgrade has none.
+ * @param view resolves container IDs to task names. Leave it out if the caller may not see all stacks.
  */
 export function describeRequest(
   { method, url = '' }: Pick<IncomingMessage, 'method' | 'url'>,
@@ -46,23 +46,23 @@ export function describeRequest(
   const line = `${method} ${path}`
   const phrase = phrases.find(({ pattern }) => pattern.test(line))
   if (phrase === undefined) {
-    const summary =
-      route && isOperation(route.definition) ? route.definition.summary.toLowerCase() : undefined
-    return {
-      action: summary === undefined ? line : [summary, ...Object.values(route?.params ?? {})].join(': '),
-    }
+    if (route === undefined || !isOperation(route.definition)) return { action: line }
+    const summary = route.definition.summary.toLowerCase()
+    return { action: [summary, ...Object.values(route.params ?? {})].join(': ') }
   }
   const [, container = ''] = /^\/containers\/([^/]+)/.exec(path) ?? []
   const task = view && locate(view, container)?.task
   const stack = task?.serviceAnnotations.labels[stackLabel]
+  // Show a task's container by its name, and shorten any other full ID as `docker ps` does.
   const named =
     task === undefined
       ? line.replace(/\b([\da-f]{12})[\da-f]{52}\b/, '$1')
       : line.replace(container, taskName(task))
+  const words = [named.replace(phrase.pattern, phrase.words)]
   const parameters = new URLSearchParams(query)
-  const words = [
-    named.replace(phrase.pattern, phrase.words),
-    ...naming(path).flatMap((name) => parameters.get(name) || []),
-  ]
+  for (const name of listNameParameters(path)) {
+    const value = parameters.get(name)
+    if (value) words.push(value)
+  }
   return { action: words.join(' '), ...(stack !== undefined && { stack }) }
 }

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import { inTime } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
 import { tryOr } from '../../env/expected-errors.js'
-import type { SwarmBackend } from '../backend.js'
+import type { ManagerBackend, SwarmBackend } from '../backend.js'
 import type { RequestAccess } from './request-access.js'
 
 /** The sum of these two stays below two seconds, the time within which a removed user's streams must end. */
@@ -32,7 +32,8 @@ export class OpenRequests {
   add(request: OpenRequest): void {
     if (request.socket.destroyed) return
     this.#open.add(request)
-    ;(request.response ?? request.socket).once('close', () => this.#open.delete(request))
+    const closable = request.response ?? request.socket
+    closable.once('close', () => this.#open.delete(request))
     if (!this.#isWatching) void this.#watch()
   }
 
@@ -43,18 +44,21 @@ export class OpenRequests {
       const asked = this.#swarm.manager().catch(() => undefined)
       const manager = await inTime(this.#env, leaderTimeoutMs, asked)
       for (const request of this.#open) {
-        const { access, socket, response } = request
-        // A manager that is cut off would not hear of a removal. A request that still waits is checked by its write.
-        // The check throws if the user is gone. Its next request gets the reason.
-        const mayStay =
-          manager === undefined
-            ? response?.headersSent === false
-            : tryOr(false, () => manager.access.getRestriction(access.caller) === access.restriction)
-        if (mayStay && !socket.destroyed) continue
+        const { socket } = request
+        if (mayStayOpen(request, manager) && !socket.destroyed) continue
         socket.destroy()
         this.#open.delete(request)
       }
     }
     this.#isWatching = false
   }
+}
+
+/** @param manager undefined if this manager cannot reach the leader. */
+function mayStayOpen({ access, response }: OpenRequest, manager: ManagerBackend | undefined): boolean {
+  // This manager would not learn that the user was removed, so it ends all streams. A request that has no response yet
+  // may stay, because its write checks the user again.
+  if (manager === undefined) return response?.headersSent === false
+  // `getRestriction` throws if the user is gone. The user's next request gets the reason.
+  return tryOr(false, () => manager.access.getRestriction(access.caller) === access.restriction)
 }

@@ -22,7 +22,9 @@ export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs
   readonly wholeView: View
 }
 
-/** The largest body of a viewer or deployer. Decoding it must not block a manager. `JsonValueCounter` counts the values. */
+/**
+ * Limits the request body of a viewer or deployer, so that decoding it cannot block a manager. See `JsonValueCounter`.
+ */
 export const userBodyBound = { bytes: 4 * megabytes, values: 15_000 } as const
 
 type Managers = Pick<SwarmBackend, 'manager' | 'localManager' | 'getCallee'>
@@ -34,7 +36,7 @@ const noManagers: Managers = {
   },
 }
 
-/** The caller of one request, and its way to the swarm. */
+/** Identifies the caller of one request, and gives the route access to the swarm with that caller's rights. */
 export class RequestAccess {
   readonly caller: ApiCaller
   /** Set for a viewer or deployer. */
@@ -61,7 +63,9 @@ export class RequestAccess {
     this.restriction = current?.access.getRestriction(caller)
   }
 
-  /** A task reaches no manager, even if it runs on one. */
+  /**
+   * Creates the access of a task that uses the discovery socket. It never reaches a manager, even on a manager's host.
+   */
   static ofTask(taskId: string, discovered: Discovered | undefined): RequestAccess {
     const access = new RequestAccess(noManagers, { name: taskId, from: 'discovery socket' })
     access.#discovered = discovered
@@ -69,7 +73,8 @@ export class RequestAccess {
   }
 
   get role(): ApiRole {
-    return this.#swarm === noManagers ? 'discover' : (this.restriction?.user.role ?? 'admin')
+    if (this.#swarm === noManagers) return 'discover'
+    return this.restriction?.user.role ?? 'admin'
   }
 
   /** Undefined for an administrator. */
@@ -108,7 +113,7 @@ export class RequestAccess {
     return manager && this.#forCaller(manager)
   }
 
-  /** Returns the result of `mustAllow`. If that throws, `attempt` gets a record. */
+  /** Returns the result of `mustAllow`. If that throws, writes an audit record of the refused `attempt` first. */
   async check<T>(mustAllow: () => T): Promise<T> {
     try {
       return mustAllow()
@@ -124,7 +129,8 @@ export class RequestAccess {
       this.isRecorded = true
       const keyed = this.key ? Object.assign({ request: this.key }, args) : args
       const result = await getWrite(manager.access.controlAs(this.caller), name)(keyed)
-      if ((args as { readonly dryRun?: boolean } | undefined)?.dryRun !== true) this.hasWritten = true
+      const isDryRun = (args as { readonly dryRun?: boolean } | undefined)?.dryRun === true
+      if (!isDryRun) this.hasWritten = true
       return result
     }
     return {
@@ -148,5 +154,6 @@ export class RequestAccess {
  * volume routes use it, because they must still serve the engine's own objects in that case.
  */
 export async function viewIfManager(access: RequestAccess): Promise<View | undefined> {
-  return (await access.read().catch(ignoring(SwarmError)))?.view
+  const reader = await access.read().catch(ignoring(SwarmError))
+  return reader?.view
 }

@@ -30,10 +30,10 @@ export interface TaskCaller {
 
 /** Tasks get 100 ms of event loop time per second on average, because this process may also be a manager. */
 const timeShare = { perSecond: 100, burst: 1000 }
-/** Estimates in ms for the work before and after the time that is measured. */
+/** Estimated time in ms for the work that is not measured: parsing a request, and sending each byte of the response. */
 const costs = { request: 0.2, byte: 0.000_005 }
 const limits = {
-  /** Each value is compared with every object. */
+  /** Limits the values in a request's filters, because each is compared with every object. */
   filterValues: 16,
   /** Docker's clients do not pipeline, but a request can arrive just before the previous response is finished. */
   pipelined: 2,
@@ -56,7 +56,7 @@ export const refusalOfTask = () =>
     `this task has the label ${apiLabel}=discover, so its socket only lists services, tasks, networks and nodes`,
   )
 
-/** Admits the requests of tasks in turns, so that a flood from one delays another's request by at most one response. */
+/** Serves the requests of tasks round-robin, so that a flood from one task delays another by at most one response. */
 export class TaskRequests {
   readonly #shares: TimeShares
   /** The number of waiting requests of each task that has any. */
@@ -79,7 +79,8 @@ export class TaskRequests {
       throw new SwarmError('Unavailable', 'this task has too many open requests')
     }
     this.#waiting.set(taskId, waiting + 1)
-    const [share, socket] = [this.#shares.of(taskId), getSocket(request)]
+    const share = this.#shares.of(taskId)
+    const socket = getSocket(request)
     const checked = check(task, definition, reply)
     return new Promise((resolve) => {
       // The route waits for no I/O, so it responds within this turn.
@@ -101,13 +102,12 @@ async function check({ read }: TaskCaller, definition: RouteDefinition, { reques
   if (hasBody(request.raw)) raw.setHeader('Connection', 'close')
   if (hasBody(request.raw) || !mayCall('discover', definition)) throw refusalOfTask()
   if (aboutDaemon.has(definition)) return undefined
-  const filters = Filters.parse(
-    request.query as Query,
-    definition === networkOperations.list ? networkFilters : cheapFilters,
-  )
-  if (Object.values(filters.all).flat().length <= limits.filterValues) return read()
-  throw new SwarmError(
-    'InvalidArgument',
-    `invalid filter: this socket accepts at most ${limits.filterValues} values`,
-  )
+  const accepted = definition === networkOperations.list ? networkFilters : cheapFilters
+  const filters = Filters.parse(request.query as Query, accepted)
+  if (Object.values(filters.all).flat().length > limits.filterValues)
+    throw new SwarmError(
+      'InvalidArgument',
+      `invalid filter: this socket accepts at most ${limits.filterValues} values`,
+    )
+  return read()
 }

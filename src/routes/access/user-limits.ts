@@ -10,7 +10,10 @@ import { SwarmError } from '../../model/errors.js'
 import { closingOf } from '../http/stream.js'
 import type { TaskCaller } from './task-requests.js'
 
-/** For each viewer or deployer, on each manager. Docker's clients do not retry, so a large deployment must fit in. */
+/**
+ * The limits of each viewer or deployer on each manager. They must allow a large deployment, because Docker's clients
+ * do not retry.
+ */
 export const userLimits = { requestsPerMinute: 6000, openRequests: 128 } as const
 
 /** Returns the options of `@fastify/rate-limit`. It counts only the requests that `UserLimits` passes to it. */
@@ -57,7 +60,7 @@ export class UserLimits {
     const key = getLimitKey(caller)
     if ((this.#open.get(key) ?? 0) >= userLimits.openRequests)
       throw refusal(1, `${userLimits.openRequests} open requests on this manager: close some logs or shells`)
-    // A response that waits behind another one does not close with its connection.
+    // Watch the socket too, because a pipelined response that waits for its turn emits no `close` with its connection.
     const { signal } = anySignal([closingOf(reply?.raw ?? socket), closingOf(socket)])
     signal.throwIfAborted()
     addTo(this.#open, key, 1)

@@ -11,7 +11,7 @@ import type { RequestOf } from '../serve.js'
 import type { TranslationJob } from './messages.js'
 import { Translator } from './translator.js'
 
-/** An administrator's specs may have this many JSON values. One transaction stores them, and Raft waits for it. */
+/** The limit on JSON values in an administrator's specs. One transaction stores them all, and blocks Raft meanwhile. */
 const maxValues = 25_000
 
 const translatorOf = memoize((context: RouteContext) => new Translator(context))

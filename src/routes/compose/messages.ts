@@ -18,7 +18,7 @@ export interface TranslationJob {
   readonly isDeployer: boolean
   /** The values for `X-Registry-Auth`, by registry. */
   readonly logins: Readonly<Record<string, string>>
-  /** The largest specs. A short model can stand for far more. */
+  /** Limits the size of the resulting specs, because a short model can expand to much more. */
   readonly limits: { readonly bytes: number; readonly values: number }
 }
 
@@ -45,13 +45,13 @@ export interface ImageQuestion {
 
 export type TranslatorQuestion = ApiQuestion | ImageQuestion
 
-/** The process sends questions, and at last its translation or a refusal. */
+/** A message from the process. It sends any number of questions, and then either its translation or a refusal. */
 export type TranslatorMessage =
   | { readonly id: number; readonly question: TranslatorQuestion }
   | { readonly translation: Translation }
   | { readonly refusal: Pick<SwarmError, 'code' | 'message' | 'details'> }
 
-/** skepd's answer to the question with this `id`. */
+/** skepd's response to the question with this `id`. */
 export interface TranslatorResponse extends EngineResponse {
   readonly id: number
 }

@@ -37,7 +37,7 @@ export class Translator {
   }
 
   /**
-   * @param gone aborts when the client has gone.
+   * @param gone aborts when the client disconnects.
    * @throws {SwarmError} those of `runTranslator`; Unavailable if it takes too long.
    */
   async translate(access: RequestAccess, job: TranslationJob, gone: AbortSignal): Promise<Translation> {
@@ -93,7 +93,7 @@ export class Translator {
     )
   }
 
-  /** Like its tasks, a deployer gets only an image that its own login can pull, or whose digest it knows. */
+  /** Pulls and inspects an image. As for its tasks, a deployer must be able to pull the image, or know its digest. */
   async #inspect({ image, login }: ImageQuestion, signal: AbortSignal): Promise<EngineResponse> {
     const {
       engine,
@@ -121,12 +121,12 @@ const confine = `ulimit -t ${limits.cpuSeconds}; ulimit -c 0; echo 1000 > /proc/
  * @throws {SwarmError} the refusal of the model; InvalidArgument if it exceeds a limit; or the reason of `signal`.
  */
 function runTranslator(
-  program: string,
+  script: string,
   job: TranslationJob,
   respond: (question: TranslatorQuestion) => Promise<EngineResponse>,
   signal: AbortSignal,
 ): Promise<Translation> {
-  const node = [process.execPath, `--max-old-space-size=${limits.heapMegabytes}`, program]
+  const node = [process.execPath, `--max-old-space-size=${limits.heapMegabytes}`, script]
   const child = spawn('/bin/sh', ['-c', confine, 'sh', ...node], {
     env: {},
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -141,24 +141,29 @@ function runTranslator(
     child.on('error', (error) => reject(signal.aborted ? signal.reason : error))
     child.once('spawn', () => send(job))
     child.on('message', (message: TranslatorMessage) => {
-      if ('translation' in message) resolve(message.translation)
-      else if ('refusal' in message)
-        reject(new SwarmError(message.refusal.code, message.refusal.message, message.refusal))
-      else
+      if ('translation' in message) {
+        resolve(message.translation)
+      } else if ('refusal' in message) {
+        const { refusal } = message
+        reject(new SwarmError(refusal.code, refusal.message, refusal))
+      } else {
         void respond(message.question)
           .catch(asResponse)
           .then((response) => send({ ...response, id: message.id }))
+      }
     })
-    child.once('close', (_code, killedBy) =>
-      reject(
-        killedBy === null || killedBy === 'SIGTERM'
-          ? new SwarmError('Internal', `the translation of the model ended early: ${killedBy ?? output}`)
-          : badRequest(
-              `the model needs more time or memory than a manager has for it (at most ${limits.cpuSeconds} s and ${limits.heapMegabytes} MB): split the project into several stacks`,
-            ),
-      ),
-    )
+    child.once('close', (_code, killedBy) => reject(explainExit(killedBy, output)))
   }).finally(() => child.kill())
+}
+
+/** Returns the error for a process that has ended without a result. @param output the end of its stderr. */
+function explainExit(killedBy: NodeJS.Signals | null, output: string): SwarmError {
+  if (killedBy === null || killedBy === 'SIGTERM')
+    return new SwarmError('Internal', `the translation of the model ended early: ${killedBy ?? output}`)
+  // Any other signal comes from one of the limits.
+  return badRequest(
+    `the model needs more time or memory than a manager has for it (at most ${limits.cpuSeconds} s and ${limits.heapMegabytes} MB): split the project into several stacks`,
+  )
 }
 
 function asResponse(error: unknown): EngineResponse {

@@ -99,7 +99,8 @@ function currentIpam({ spec: { IPAM: requested = {} }, ipam }: Network): IPAM {
   )
   const current = { ...requested, Driver: ipam.driver, Config }
   if (Object.keys(requested.Options ?? {}).length === 0) return current
-  // Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go shows this option only beside others.
+  // Docker shows this option only if the network has other IPAM options too. Behaviour: moby
+  // daemon/libnetwork/cnmallocator/networkallocator.go.
   return { ...current, Options: { 'com.docker.network.ipam.serial': 'true', ...requested.Options } }
 }
 

@@ -28,24 +28,26 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
     Status: toTaskStatus(task),
     DesiredState: taskStateName(task.desiredState),
   }
+  const volumes = task.assignment?.volumes?.map(({ id, source, target }) => ({
+    ID: id,
+    Source: source,
+    Target: target,
+  }))
   const end = {
     ...omitEmpty({ GenericResources: task.assignment?.genericResources }),
     ...(task.jobIteration !== undefined && { JobIteration: versionObject(task.jobIteration) }),
-    Volumes:
-      task.assignment?.volumes?.map(({ id, source, target }) => ({
-        ID: id,
-        Source: source,
-        Target: target,
-      })) ?? null,
+    Volumes: volumes ?? null,
   }
-  const attachments = task.networks.map((attachment, at) => encodeAttachment(attachment, networks[at]))
-  return [
-    `{${withoutBraces(stringifyExact(start))}`,
+  // The spec and the networks are cached as text, so join the pieces as text, in Docker's order.
+  const pieces = [
+    withoutBraces(stringifyExact(start)),
     `"Spec":${encodeTaskSpec(task.spec)}`,
     withoutBraces(stringifyExact(middle)),
-    ...(attachments.length === 0 ? [] : [`"NetworksAttachments":[${attachments.join(',')}]`]),
-    `${withoutBraces(stringifyExact(end))}}`,
-  ].join(',')
+  ]
+  const attachments = task.networks.map((attachment, index) => encodeAttachment(attachment, networks[index]))
+  if (attachments.length > 0) pieces.push(`"NetworksAttachments":[${attachments.join(',')}]`)
+  pieces.push(withoutBraces(stringifyExact(end)))
+  return `{${pieces.join(',')}}`
 }
 
 /**

@@ -10,9 +10,8 @@ import { head, omitEmpty } from './meta.js'
 export function toVolume(volume: Volume) {
   const { spec, info, publishStatus } = volume
   const { Name, Labels, Driver, ...clusterSpec } = spec
-  const errors = [volume, ...(publishStatus ?? []), ...(volume.unconfirmed ?? [])].flatMap(
-    ({ error }) => error ?? [],
-  )
+  const records = [volume, ...(publishStatus ?? []), ...(volume.unconfirmed ?? [])]
+  const errors = records.map(({ error }) => error).filter((error) => error !== undefined)
   const PublishStatus = publishStatus?.map(({ nodeId, state, publishContext }) => ({
     NodeID: nodeId,
     State: state,

@@ -69,10 +69,12 @@ export function gateNetworkSpec(spec: NetworkSpec, version: string): NetworkSpec
 }
 
 function applyGates<T extends object>(value: T, version: string, gates: readonly Gate[]): T {
-  return gates
-    .filter(({ since }) => isOlderThan(version, since))
-    .flatMap(({ fields }) => fields)
-    .reduce((left, field) => without(left, field.split('.')), value)
+  let result = value
+  for (const { since, fields } of gates) {
+    if (!isOlderThan(version, since)) continue
+    for (const field of fields) result = without(result, field.split('.'))
+  }
+  return result
 }
 
 /** Returns a copy of `value` without the field at the given path, or `value` itself if the field is absent. */

@@ -14,7 +14,7 @@ import type { Query } from '../http/query.js'
 import { localNetworks } from '../local-networks.js'
 import { addEngineNetworkIds } from '../swarm-filters.js'
 
-/** Adapts a client's filters for the engine. `containerEventRewriter` applies the filter `container` in its place. */
+/** Adapts a client's filters for the engine. Drops the filter `container`, which `containerEventRewriter` applies. */
 export async function toEngineQuery(
   env: Env,
   engine: HostEngine,
@@ -43,7 +43,7 @@ export async function engineEvents(
   }
   const { body } = await new DockerClient(engine).open('GET', `/events?${search.toString()}`, { signal })
   for await (const line of readLines(body)) {
-    // A line without its end is the rest of a stream that broke off.
+    // Skip a line without a newline: the stream broke off in the middle of it.
     if (line.length > 1 && line.includes('\n')) await onLine(line.toString().trimEnd())
   }
 }

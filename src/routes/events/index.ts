@@ -58,13 +58,16 @@ async function streamEvents(
   const send = async (items: readonly QueuedEvent[]) => {
     for (const chunk of splitIntoChunks(items, eventsPerWrite)) {
       let text = ''
-      const add = (item: QueuedEvent) =>
-        (text += typeof item === 'string' ? format.encode(item) : formatEvent(item))
+      const add = (item: QueuedEvent) => {
+        text += typeof item === 'string' ? format.encode(item) : formatEvent(item)
+      }
       await inSlices(env, chunk, add, stream.signal)
       if (text !== '') await stream.write(text)
     }
   }
-  const offer = (event: SwarmEvent) => (tasks || event.type !== 'task') && queue.push(event)
+  const offer = (event: SwarmEvent) => {
+    if (tasks || event.type !== 'task') queue.push(event)
+  }
   // Past events are sent only if the request has `since` or `until`.
   const asksForPast = range.since !== undefined || range.until !== undefined
   // Live events wait in the queue while the past ones are read, so that the client gets them in order.
@@ -179,20 +182,17 @@ function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
     filters.allows('type', event.type) &&
     filters.allows('scope', 'swarm') &&
     filters.allows('image', event.id) &&
-    objectKeys.every(
-      (key) =>
-        filters.allowsPrefix(key, event.id) ||
-        filters.allowsPrefix(key, event.attributes.name ?? '') ||
-        (event.type === 'task' && matchesFilter(key, event, filters)),
-    ) &&
+    objectKeys.every((key) => matchesObject(key, event, filters)) &&
     filters.allowsLabels('label', event.attributes)
   )
 }
 
-function matchesFilter(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
-  return [ownValue(attributes, key), attributes[`${key}.name`]].some(
-    (value) => value !== undefined && filters.allowsPrefix(key, value),
-  )
+/** Applies a filter such as `service=web`. For a task's event, it may also name the task's service or node. */
+function matchesObject(key: string, { id, type, attributes }: SwarmEvent, filters: Filters): boolean {
+  if (filters.allowsPrefix(key, id) || filters.allowsPrefix(key, attributes.name ?? '')) return true
+  if (type !== 'task') return false
+  const references = [ownValue(attributes, key), attributes[`${key}.name`]]
+  return references.some((reference) => reference !== undefined && filters.allowsPrefix(key, reference))
 }
 
 /** A bounded queue of events for a client that may read more slowly than they arrive. */

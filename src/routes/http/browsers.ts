@@ -69,10 +69,10 @@ export class BrowserPolicy {
     if (safeMethods.includes(method) && !isUpgrade) return
     const { origin, 'sec-fetch-site': site } = headers
     if (this.#mayWrite(host, origin?.toLowerCase(), site)) return
+    const remedy = origin === undefined ? '' : `: to allow it, start skepd with --allowed-origin ${origin}`
     throw new SwarmError(
       'PermissionDenied',
-      `web pages of ${origin ?? 'other sites'} may not use this API` +
-        (origin === undefined ? '' : `: to allow it, start skepd with --allowed-origin ${origin}`),
+      `web pages of ${origin ?? 'other sites'} may not use this API${remedy}`,
     )
   }
 

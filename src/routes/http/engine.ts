@@ -5,7 +5,7 @@ import type { HostEngine, LatestResponse } from '../../worker/engine/interface.j
 import { isTransient } from '../../model/errors.js'
 
 /**
- * Sends a GET request to the engine. If the engine does not answer in time, returns the cached response for that path.
+ * Sends a GET request to the engine. If the engine does not respond in time, returns the cached response for that path.
  * Returns undefined if nothing is cached or the engine is down.
  */
 export async function latestResponse(engine: HostEngine, path: string): Promise<LatestResponse | undefined> {

@@ -31,22 +31,23 @@ const retryAfterSeconds = 2
 export function httpStatus(error: unknown): number {
   if (error instanceof DaemonError) return error.status
   if (getErrorCode(error) === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return 400
-  // Errors from Fastify carry their own status, and so do ours if no code stands for it.
+  // Fastify's errors carry their own status. So do ours if no error code maps to the status, as for 413.
   const status = error instanceof Error ? (error as { statusCode?: unknown }).statusCode : undefined
   if (typeof status === 'number' && status >= 400) return status
-  return (error instanceof SwarmError && statusOf[error.code]) || internalError
+  if (error instanceof SwarmError) return statusOf[error.code] ?? internalError
+  return internalError
 }
 
 /** Sends the response for a failed request. This is the only place that turns errors into responses. */
 export function sendError(env: Env, thrown: unknown, request: FastifyRequest, reply: FastifyReply): void {
   if (reply.raw.headersSent) {
-    // `keepAlive` has sent 200. Only a broken connection keeps the client from taking that for success.
+    // `keepAlive` has already sent the status 200. Break the connection, or the client would assume success.
     env.log.info({ method: request.method, path: request.url, err: errorText(thrown) }, 'a wait broke off')
     reply.hijack().raw.destroy()
     return
   }
   let error = thrown
-  // Docker answers 500 without a leader, so only Skep's own routes can say that waiting helps.
+  // Without a leader, Docker responds with 500. Only Skep's own routes can use 503 to tell the client to retry.
   if (isOwnPath(request.url) && lacksLeader(thrown)) {
     error = new SwarmError('Unavailable', thrown.message, { details: thrown.details })
     reply.raw.setHeader('Retry-After', retryAfterSeconds)
@@ -76,12 +77,10 @@ function lacksLeader(error: unknown): error is SwarmError {
 }
 
 function ownRefusal(error: unknown, text: string): Pick<SwarmError, 'message' | 'code' | 'details'> {
-  if (!(error instanceof SwarmError))
-    return {
-      message: text,
-      code: httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal',
-      details: {},
-    }
+  if (!(error instanceof SwarmError)) {
+    const code = httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal'
+    return { message: text, code, details: {} }
+  }
   const { code, details } = error
   const shown = (words: string) => inApiWords(withoutRpcPrefix(words), details.remedies)
   return {

@@ -16,7 +16,7 @@ export function matchPatterns(
   if (sources.length === 0) return () => true
   const match = () => {
     const expressions = sources.flatMap(compile)
-    return new Set(texts.filter((text) => expressions.some((one) => one.test(text))))
+    return new Set(texts.filter((text) => expressions.some((expression) => expression.test(text))))
   }
   const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
   const matching = isSimple ? match() : inLimitedTime(match)
@@ -26,7 +26,10 @@ export function matchPatterns(
   )
 }
 
-/** Returns undefined if `match` uses up its CPU time. V8's timeout also counts the time in which a busy host runs others. */
+/**
+ * Runs `match`, and returns undefined if it exceeds its CPU time. V8's timeout measures wall time, which a busy host
+ * can use up, so this retries until the CPU time is really spent.
+ */
 function inLimitedTime<T>(match: () => T): T | undefined {
   const start = process.cpuUsage()
   while (process.cpuUsage(start).user / 1000 < patternTimeoutMs / 2) {

@@ -18,11 +18,8 @@ export function lenientBoolean<Q extends Readonly<Record<string, string | boolea
   query: Q,
   name: keyof Q,
 ): boolean {
-  return !lenientlyFalse.has(
-    String(query[name] ?? '')
-      .trim()
-      .toLowerCase(),
-  )
+  const value = String(query[name] ?? '')
+  return !lenientlyFalse.has(value.trim().toLowerCase())
 }
 
 /**

@@ -8,7 +8,10 @@ import type { ExtraMembers, Sendable } from '../schema/infer.js'
 /** How much of a list to encode per turn of the event loop. This takes a few milliseconds, unless it is cached. */
 export const sliceLimits = { objects: 200, bytes: 512 * 1024 } as const
 
-/** The longest silence of a wait or a watch. Java's generated client gives up after 10 s, and many proxies after 60. */
+/**
+ * The interval of heartbeats in a wait or a watch. Java's generated client times out after 10 s, and many proxies after
+ * 60 s.
+ */
 export const heartbeatMs = 5000
 
 declare const json: unique symbol
@@ -26,7 +29,7 @@ export function sendJson<Body, const T extends Sendable<Body>>(
   return sendUnchecked(reply, value)
 }
 
-/** Like `sendJson`, for JSON that contains an answer of the engine. Its members vary between engines. */
+/** Like `sendJson`, but without a type check. For JSON that contains an engine's response, whose members vary. */
 export function sendUnchecked(reply: FastifyReply, value: unknown): FastifyReply {
   return sendEncoded(reply, `${stringifyExact(value)}\n`)
 }
@@ -41,7 +44,7 @@ export function sendEncoded(reply: FastifyReply, json: string | Buffer): Fastify
   return reply.send(typeof json === 'string' ? Buffer.from(json) : json)
 }
 
-/** Sends a space every `heartbeatMs` until the JSON follows. The first one fixes the status. */
+/** Sends a space every `heartbeatMs` until the JSON follows. The first space commits the response to status 200. */
 export function keepAlive(env: Env, response: ServerResponse): void {
   const beat = () => {
     if (response.writableEnded || response.destroyed) return
@@ -86,10 +89,12 @@ export function sendList<T>(
   const first = slice(objects, 0, encode, frame)
   if (first.end === objects.length) return sendEncoded(reply, Buffer.concat(first.parts))
   async function* slices() {
-    for (let { parts, end } = first; ; { parts, end } = slice(objects, end, encode, frame)) {
-      yield Buffer.concat(parts)
-      if (end === objects.length) return
+    let current = first
+    yield Buffer.concat(current.parts)
+    while (current.end < objects.length) {
       await nextTurn()
+      current = slice(objects, current.end, encode, frame)
+      yield Buffer.concat(current.parts)
     }
   }
   reply.raw.setHeader('Content-Type', 'application/json')
@@ -103,7 +108,8 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
   const slices = [last]
   while (last.end < objects.length) {
     await nextTurn()
-    slices.push((last = slice(objects, last.end, encode)))
+    last = slice(objects, last.end, encode)
+    slices.push(last)
   }
   const list = Buffer.allocUnsafeSlow(slices.reduce((sum, { bytes }) => sum + bytes, 0))
   let at = 0
@@ -122,14 +128,16 @@ function slice<T>(
   [open, close] = brackets,
 ) {
   const parts: Buffer[] = []
-  let [bytes, end] = [0, start]
+  let bytes = 0
+  let end = start
   const add = (part: Buffer) => {
     parts.push(part)
     bytes += part.length
   }
   if (start === 0) add(Buffer.from(open))
   for (const object of objects.slice(start, start + sliceLimits.objects)) {
-    if (end++ > 0) add(comma)
+    if (end > 0) add(comma)
+    end++
     add(encode(object))
     if (bytes >= sliceLimits.bytes) break
   }

@@ -16,7 +16,10 @@ export const closingOf = memoize((client: Writable): AbortSignal => {
   return closed.signal
 })
 
-/** Like `closingOf`, for long work that sends nothing. Until the next write, a client that has gone only looks half closed. */
+/**
+ * Like `closingOf`, for long work that sends nothing. It also aborts on a half-close, because that is how a disconnect
+ * looks until the server next writes.
+ */
 export function createDisconnectSignal({ response }: Pick<FastifyRequest, 'response'>): AbortSignal {
   const left = new AbortController()
   onHalfClose(response, () => left.abort(hungUp))

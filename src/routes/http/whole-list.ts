@@ -29,7 +29,8 @@ export class WholeLists {
     select: () => readonly T[],
     encode: (object: T) => Buffer,
   ): Promise<FastifyReply> {
-    // A task or user that does not read could hold another version of a whole list on each of its connections.
+    // Stream the list to tasks and users. One that stops reading could otherwise keep a different cached list in memory
+    // for each of its connections.
     if (sources[0].length > maxCachedLength || reply.request.access.role !== 'admin')
       return sendList(reply, select(), encode)
     const known = this.#kept.get(sources[0])

@@ -12,7 +12,7 @@ import type { SwarmBackend } from '../backend.js'
 import type { RouteContext } from '../context.js'
 import type { KeyList } from '../schema/keys.js'
 
-/** Does the part of a step that comes before its write, if that step is due. @throws {SwarmError} */
+/** Does the work that must precede the write of a rotation step, if that step is due. @throws {SwarmError} */
 export async function prepareStep(
   { env, backend: { swarm } }: RouteContext,
   manager: KeySource,

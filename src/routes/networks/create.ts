@@ -26,9 +26,11 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
 
   serve(app, networkOperations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
     const spec = gateNetworkSpec(body, apiVersion)
-    // A deployer's network never goes to the engine, and its name is checked only after the right to use it.
+    // A deployer's request never reaches the engine. Its right to a name is checked first, so that it cannot probe
+    // names.
     if (access.restriction !== undefined) {
-      const { id } = await (await access.manager()).control.createNetwork({ spec })
+      const { control } = await access.manager()
+      const { id } = await control.createNetwork({ spec })
       return sendJson(reply, { Id: id, Warning: '' })
     }
     const view = await viewIfManager(access)

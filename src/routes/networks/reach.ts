@@ -12,8 +12,8 @@ const usesMesh = ({ EndpointSpec }: ServiceSpec) =>
   (EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host')
 
 function lacksRoot({ nodes }: Pick<View, 'nodes'>): boolean {
-  const all = nodes.unsorted()
-  return !all.some(isOnDataPath) && all.some(({ dataPath }) => dataPath?.cause === 'not-root')
+  const allNodes = nodes.unsorted()
+  return !allNodes.some(isOnDataPath) && allNodes.some(({ dataPath }) => dataPath?.cause === 'not-root')
 }
 
 /**
@@ -21,24 +21,26 @@ function lacksRoot({ nodes }: Pick<View, 'nodes'>): boolean {
  * cluster, the scheduler may place tasks that share a network on nodes that cannot reach each other.
  */
 export function reachWarning({ nodes }: Pick<View, 'nodes'>): string | undefined {
-  const all = nodes.list()
-  if (all.length < 2 || all.some(isOnDataPath)) return undefined
-  const problem = all.flatMap(({ description, dataPath }) =>
-    dataPath?.problem === undefined ? [] : `${description?.Hostname ?? ''}: ${dataPath.problem}`,
-  )[0]
-  return `no node can carry traffic to other nodes${problem === undefined ? '' : ` (${problem})`}: containers reach each other only on the same node, and ports published in ingress mode do not answer`
+  const allNodes = nodes.list()
+  if (allNodes.length < 2 || allNodes.some(isOnDataPath)) return undefined
+  const example = allNodes.find(({ dataPath }) => dataPath?.problem !== undefined)
+  const detail = example ? ` (${example.description?.Hostname ?? ''}: ${example.dataPath?.problem})` : ''
+  return `no node can carry traffic to other nodes${detail}: containers reach each other only on the same node, and ports published in ingress mode do not answer`
 }
 
 /** Returns the warnings about a service's overlay networks and ingress ports. Docker's API accepts such a service. */
 export function serviceReachWarnings(view: View, spec: ServiceSpec): readonly string[] {
   if (usesMesh(spec) && lacksRoot(view)) return [needsRootText]
-  const isReached =
-    usesMesh(spec) ||
-    joinedNetworks(spec).some(({ Target = '' }) => {
-      const network = view.networks.get(Target) ?? view.networks.by('name', Target.toLowerCase())[0]
-      return network?.spec.Driver === 'overlay'
-    })
-  return isReached ? [reachWarning(view) ?? []].flat() : []
+  if (!usesMesh(spec) && !joinsOverlay(view, spec)) return []
+  const warning = reachWarning(view)
+  return warning === undefined ? [] : [warning]
+}
+
+function joinsOverlay(view: View, spec: ServiceSpec): boolean {
+  return joinedNetworks(spec).some(({ Target = '' }) => {
+    const network = view.networks.get(Target) ?? view.networks.by('name', Target.toLowerCase())[0]
+    return network?.spec.Driver === 'overlay'
+  })
 }
 
 /** @throws {SwarmError} InvalidArgument if a stack publishes an ingress port, and no node can serve it for lack of root. */

@@ -67,7 +67,7 @@ export class RemoteContainers {
   /**
    * Works out whether a request targets a container on another node, and returns undefined if it does not. Sets
    * `access.attempt` if the container belongs to a task, also on this node.
-   * A deployer's requests take this way even to this node, so that they never reach the engine unchecked.
+   * A deployer's requests go through this class even for a container on this node, so that they are always checked.
    * @param path the request path without the API version prefix.
    * @throws {SwarmError} NotFound if a deployer names another stack's container, or an exec that it has not created.
    */
@@ -80,9 +80,8 @@ export class RemoteContainers {
     const [, execId, execVerb = ''] = execPath.exec(path) ?? []
     if (execId !== undefined) {
       const exec = this.#execs.find(restriction?.user.fingerprint, execId)
-      return exec !== undefined
-        ? { access, container: exec.container, verb: execVerb, path, exec }
-        : absent(`No such exec instance: ${execId}`)
+      if (exec === undefined) return absent(`No such exec instance: ${execId}`)
+      return { access, container: exec.container, verb: execVerb, path, exec }
     }
     const [, reference = '', verb = '', query = ''] = containerPath.exec(path) ?? []
     const view = containerVerbs[method]?.includes(verb) === true ? access.localManager()?.view : undefined
@@ -230,17 +229,12 @@ export class RemoteContainers {
       purpose = `${verb} by ${client}: ${command}`
     }
     try {
-      return await call.access
-        .getCallee(container.nodeId)
-        .open(
-          buildEngineCall(verb),
-          { ...relayed, method: request.method ?? 'GET', path },
-          { ...options, purpose },
-        )
+      const callee = call.access.getCallee(container.nodeId)
+      const engineRequest = { ...relayed, method: request.method ?? 'GET', path }
+      return await callee.open(buildEngineCall(verb), engineRequest, { ...options, purpose })
     } catch (error) {
-      throw hasCode(error, 'FailedPrecondition')
-        ? new SwarmError('PermissionDenied', error.message)
-        : unreachable(call, error)
+      if (hasCode(error, 'FailedPrecondition')) throw new SwarmError('PermissionDenied', error.message)
+      throw unreachable(call, error)
     }
   }
 
@@ -294,8 +288,9 @@ async function readResponse(output: Readable): Promise<Buffer> {
 
 /** Returns the head of the response to an upgrade request, as dockerd writes it. */
 function responseHead(status: number, mediaType = 'application/vnd.docker.raw-stream'): string {
-  const [reason, connection] =
-    status === 101 ? ['UPGRADED', 'Upgrade\r\nUpgrade: tcp'] : [STATUS_CODES[status] ?? '', 'close']
+  const isUpgrade = status === 101
+  const reason = isUpgrade ? 'UPGRADED' : (STATUS_CODES[status] ?? '')
+  const connection = isUpgrade ? 'Upgrade\r\nUpgrade: tcp' : 'close'
   return `HTTP/1.1 ${status} ${reason}\r\nContent-Type: ${mediaType}\r\nConnection: ${connection}\r\n\r\n`
 }
 

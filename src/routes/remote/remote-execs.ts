@@ -19,16 +19,24 @@ export class RemoteExecs {
 
   /** A deployer finds only its own execs. An administrator finds all. */
   find(user: string | undefined, id: string): RemoteExec | undefined {
-    const execs =
-      user === undefined ? [...this.#byUser.values()].find((own) => own.has(id)) : this.#byUser.get(user)
-    return execs?.get(id)
+    if (user !== undefined) return this.#byUser.get(user)?.get(id)
+    for (const execs of this.#byUser.values()) {
+      if (execs.has(id)) return execs.get(id)
+    }
+    return undefined
   }
 
+  /** Records an exec. Above `maxExecs`, forgets the user's oldest exec that is not sending output. */
   add(user: string | undefined, id: string, container: TaskContainer): void {
-    const own = this.#byUser.get(user) ?? new Map<string, RemoteExec>()
-    this.#byUser.set(user, own.set(id, { container }))
-    if (own.size <= maxExecs) return
-    for (const [oldest, { isOpen = false }] of own) if (!isOpen) return void own.delete(oldest)
+    const execs = this.#byUser.get(user) ?? new Map<string, RemoteExec>()
+    execs.set(id, { container })
+    this.#byUser.set(user, execs)
+    if (execs.size <= maxExecs) return
+    for (const [oldId, { isOpen }] of execs) {
+      if (isOpen) continue
+      execs.delete(oldId)
+      return
+    }
   }
 }
 

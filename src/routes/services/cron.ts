@@ -13,7 +13,8 @@ export function runRoute(app: FastifyInstance): void {
     const { replace } = query
     const { view, control } = await access.manager()
     const { id } = findService(view, params.id)
-    return sendJson(reply, { serviceId: id, ...(await control.runJob({ id, replace })) })
+    const run = await control.runJob({ id, replace })
+    return sendJson(reply, { serviceId: id, ...run })
   })
 }
 

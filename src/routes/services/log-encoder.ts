@@ -39,8 +39,8 @@ export class LogEncoder {
     let at = 0
     for (const [index, { source, data }] of messages.entries()) {
       const prefix = prefixes[index] ?? ''
-      if (headerBytes > 0)
-        writeHeader(encoded, at, stream ?? (source.stream === 'stdout' ? 1 : 2), prefix.length + data.length)
+      const streamNumber = stream ?? (source.stream === 'stdout' ? 1 : 2)
+      if (headerBytes > 0) writeHeader(encoded, at, streamNumber, prefix.length + data.length)
       at += headerBytes
       at += encoded.write(prefix, at, 'latin1')
       at += data.copy(encoded, at)
@@ -59,10 +59,10 @@ export class LogEncoder {
 
   /** Returns the timestamp and details of a line. The result is ASCII, so its length equals its size in bytes. */
   #prefix({ source, timestampNs }: TaskLogMessage): string {
-    const { timestamps, details } = this.#format
-    return (
-      (timestamps ? `${this.#time(timestampNs)} ` : '') + (details ? `${this.#formatDetails(source)} ` : '')
-    )
+    let prefix = ''
+    if (this.#format.timestamps) prefix += `${this.#time(timestampNs)} `
+    if (this.#format.details) prefix += `${this.#formatDetails(source)} `
+    return prefix
   }
 
   /** Formats a timestamp with exactly nine fractional digits, so that log lines align. */

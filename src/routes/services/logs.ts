@@ -70,9 +70,8 @@ export async function streamLogs(
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
       if (framed && stderr && absent.length > 0) {
         const notices = absent.map((location) => absenceNotice(env, manager.view, location))
-        await stream.write(
-          encoder.encode(notices, lenientBoolean(query, 'noticeStream') ? noticeStream : undefined),
-        )
+        const streamNumber = lenientBoolean(query, 'noticeStream') ? noticeStream : undefined
+        await stream.write(encoder.encode(notices, streamNumber))
       }
       await stream.write(encoder.encode(messages))
     }
@@ -138,7 +137,6 @@ function hasTerminal(target: LogTarget): boolean {
 
 function buildSelector(target: LogTarget): LogSelector {
   if ('stack' in target) return { serviceIds: target.stack.map(({ id }) => id), taskIds: [] }
-  return 'service' in target
-    ? { serviceIds: [target.service.id], taskIds: [] }
-    : { serviceIds: [], taskIds: [target.task.id] }
+  if ('service' in target) return { serviceIds: [target.service.id], taskIds: [] }
+  return { serviceIds: [], taskIds: [target.task.id] }
 }

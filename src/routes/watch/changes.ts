@@ -16,7 +16,9 @@ import { toVolume } from '../convert/volume.js'
 import { isVisibleNetwork } from '../find-network.js'
 import { heartbeatMs, sliceLimits } from '../http/response.js'
 
-/** After a batch, the stream rests the longer the more changes it had. So a lone change arrives at once. */
+/**
+ * After a batch, the stream pauses in proportion to the number of changes. So a single change is sent almost at once.
+ */
 const rest = { perChangeMs: 5, maxMs: 100 }
 
 /** A stack is not stored. It changes with its services, tasks and deployments. */
@@ -106,13 +108,13 @@ function visibleChanges(view: View): (changed: Changed) => boolean {
   const tables = Object.keys(kinds) as WatchedTable[]
   const listIds = (table: WatchedTable) => {
     if (table === 'stacks') return stackNames(view)
-    return (table === 'deployments' ? view[table].list().flatMap(listAttempts) : view[table].list()).map(
-      ({ id }) => id,
-    )
+    const objects = table === 'deployments' ? view[table].list().flatMap(listAttempts) : view[table].list()
+    return objects.map(({ id }) => id)
   }
   const has = (table: WatchedTable, id: string) => {
     if (table === 'stacks') return hasStack(view, id)
-    return (table === 'deployments' ? findAttempt(view, id) : view[table].get(id)) !== undefined
+    if (table === 'deployments') return findAttempt(view, id) !== undefined
+    return view[table].get(id) !== undefined
   }
   const shown = new Set(tables.flatMap((table) => listIds(table).map((id) => `${table}/${id}`)))
   return ({ table, id }) => {
@@ -128,7 +130,8 @@ function visibleChanges(view: View): (changed: Changed) => boolean {
  */
 function takeFirst(pending: Map<string, Changed>, encode: (changed: Changed) => string) {
   const changes: string[] = []
-  let [bytes, last] = [0, 0]
+  let bytes = 0
+  let last = 0
   for (const [key, changed] of pending) {
     const isFull = changes.length >= sliceLimits.objects || bytes >= sliceLimits.bytes
     if (isFull && changed.version !== last) break
@@ -147,7 +150,9 @@ function encodeLine(version: number, changes: readonly string[], listAgain = fal
 
 function encodeChange(manager: ManagerReader, { table, id }: Changed): string {
   const object = encodeObject(manager, table, id)
-  return `{"kind":"${kinds[table]}","id":${JSON.stringify(id)}${object ? `,"${kinds[table]}":${object}` : ''}}`
+  const kind = kinds[table]
+  const member = object ? `,"${kind}":${object}` : ''
+  return `{"kind":"${kind}","id":${JSON.stringify(id)}${member}}`
 }
 
 /** Encodes an object as its list endpoint does. Returns undefined if the list would not include it. */
