@@ -131,7 +131,7 @@ export function issueNodeCertificate(env: Env, signer: Signer, request: NodeCert
 }
 
 /**
- * Issues a certificate for the API, in PEM. One with `names` is good only for a server, and one without only for a
+ * Issues a certificate for the API, in PEM. With `names`, it is valid only for a server, and without them only for a
  * client. So a user cannot pose as a manager.
  */
 export function issueApiCertificate(

@@ -4,8 +4,9 @@ import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /**
- * The ballast is a directory of files that only take up room. skepd deletes them one by one when a write finds the disk
- * full. One large file would free no inodes, and the program that filled the disk would take all of its room.
+ * The ballast is a directory of files that only reserve disk space. skepd deletes them one by one when a write finds
+ * the disk full. One large file would free no inodes, and the process that filled the disk would take all of its space
+ * at once.
  */
 const pieces = 128
 const maxPieceBytes = 128 * 1024
@@ -13,8 +14,8 @@ const maxPieceBytes = 128 * 1024
 const maxDiskFraction = 1 / 32
 
 /**
- * The fraction of the ballast that each kind of write may use up. So the agent cannot take the manager's room, and the
- * control loops cannot take the room that a restart of skepd or the removal of a service needs.
+ * The fraction of the ballast that each kind of write may use up. So the agent cannot take the manager's space, and the
+ * control loops cannot take the space that a restart of skepd or the removal of a service needs.
  */
 export const ballastFractions = { node: 0.5, manager: 0.75, start: 0.875, removal: 1 } as const
 
@@ -30,7 +31,7 @@ export async function refillBallast(directory: string, hasFreeSpace: () => boole
   if (present.size >= pieces || !hasFreeSpace()) return
   await mkdir(directory, { recursive: true, mode: 0o700 })
   const { blocks, bsize } = statfsSync(directory)
-  // Zeros would take no room on a file system that compresses.
+  // Zeros would take no space on a file system that compresses.
   const content = randomBytes(
     Math.min(maxPieceBytes, Math.floor((blocks * bsize * maxDiskFraction) / pieces)),
   )

@@ -8,7 +8,7 @@ import type { Env } from './env.js'
 import { newId } from './id.js'
 
 export interface DetachedProcess {
-  /** The program's name, used in its systemd scope and in errors. */
+  /** The process's name, used in its systemd scope and in errors. */
   readonly name: string
   readonly description: string
   /** The arguments for Node.js: the script's path, followed by its own arguments. */
@@ -17,8 +17,8 @@ export interface DetachedProcess {
 }
 
 /**
- * Starts a program that outlives this process, and waits for its first output on stdout. It must write nothing later.
- * @throws {Error} with the program's stderr if it exits before that.
+ * Starts a process that outlives this one, and waits for its first output on stdout. It must write nothing later.
+ * @throws {Error} with the process's stderr if it exits before that.
  */
 export async function startDetached(env: Env, options: DetachedProcess): Promise<void> {
   const [command = '', ...args] = [
@@ -44,7 +44,7 @@ export async function startDetached(env: Env, options: DetachedProcess): Promise
 export const isSystemService = (): boolean =>
   process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
 
-/** Returns a command prefix that runs a program outside skepd's systemd service, so it survives `systemctl kill`. */
+/** Returns a command prefix that runs a process outside skepd's systemd service, so it survives `systemctl kill`. */
 export function ownScope(
   env: Env,
   { name, description }: Pick<DetachedProcess, 'name' | 'description'>,
@@ -58,7 +58,7 @@ export function ownScope(
 export const pathThrough = (directoryFd: number, name: string): string =>
   `/proc/self/fd/${directoryFd}/${name}`
 
-/** Whether a program listens on the socket at `path`, even if it is busy or suspended. */
+/** Whether a process listens on the socket at `path`, even if it is busy or suspended. */
 export async function isListening(path: string): Promise<boolean> {
   if (!existsSync(path) || !(await lstat(path)).isSocket()) return false
   const directory = await open(dirname(path))

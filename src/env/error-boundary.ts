@@ -11,7 +11,7 @@ export const noBoundary: TryKey = (_key, work) => work()
 /** Skips failing keys silently. Use it only where a loop or the status already reports the same error. */
 export const skipFailing: TryKey = (_key, work) => tryOr(undefined, work)
 
-/** The errors of one key in a row. */
+/** The consecutive errors of one key. */
 export interface KeyFailure {
   readonly key: string
   readonly error: unknown
@@ -45,7 +45,7 @@ interface Entry extends KeyFailure {
 }
 
 export const defaultBackoff: Backoff = { firstMs: 1000, maxMs: 30_000 }
-/** A key has recovered if it does not fail within this time after its retry. One step that succeeds proves nothing. */
+/** A key has recovered if it does not fail within this time after its retry. One successful step is not enough. */
 export const recoveryMs = 5000
 
 /** Confines an unexpected error to its key: that key backs off and is reported, while the loop goes on with the others. */
@@ -83,7 +83,10 @@ export class ErrorBoundary {
     sink.add(entry)
   }
 
-  /** Blames a batch of one key on that key. The keys of a larger batch become suspects, and are retried at once. */
+  /**
+   * Reports a failed batch. A single key gets the blame. The keys of a larger batch become suspects, and are retried at
+   * once, each alone.
+   */
   failBatch(keys: readonly string[], error: unknown): void {
     for (const key of keys) {
       if (keys.length === 1) this.fail(key, error)

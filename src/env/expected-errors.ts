@@ -1,4 +1,4 @@
-// Turns an error that is an answer, such as a missing file, into a value. All other errors pass.
+// Turns expected errors, such as a missing file, into values. All other errors are rethrown.
 
 /** An error's `code`, such as `ENOENT` or `NotFound`, or its class. */
 type Expected = string | (abstract new (...args: never) => Error)
@@ -8,7 +8,7 @@ export function hasErrno(error: unknown, ...codes: readonly string[]): boolean {
   return codes.includes(String((error as NodeJS.ErrnoException | undefined)?.code))
 }
 
-/** Returns a handler for `Promise.catch` that answers the expected errors with undefined. */
+/** Returns a handler for `Promise.catch` that turns the expected errors into undefined. */
 export function ignoring(...expected: readonly Expected[]): (error: unknown) => undefined {
   return (error) => {
     if (!expected.some((kind) => (typeof kind === 'string' ? hasErrno(error, kind) : error instanceof kind)))

@@ -3,8 +3,8 @@ import { Socket } from 'node:net'
 import type { Env } from './env.js'
 import { getSocket } from './paced-socket.js'
 
-// The API keeps a connection open after its client has stopped writing. A client that has closed it completely looks
-// the same until the next write, which a quiet container may never cause.
+// The API keeps a connection open after its client has stopped writing (a half-close). A full close looks the same
+// until the server next writes, and with a quiet container that may never happen.
 
 const probeEveryMs = 5000
 

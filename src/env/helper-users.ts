@@ -5,7 +5,7 @@
  */
 const helperIds = { dnsServer: 65_520, ipv6Proxy: 65_521 } as const
 
-/** Gives up root for good. */
+/** Permanently drops root privileges. */
 export function becomeUser(helper: keyof typeof helperIds): void {
   process.setgroups?.([])
   process.setgid?.(helperIds[helper])

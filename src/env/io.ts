@@ -81,7 +81,8 @@ export interface DiskSpace {
 
 /**
  * Replaces a file atomically: a crash leaves the old or the new content. Resolves once the new one is durable. If the
- * content is the same, it needs no room, so a daemon can start on a full disk. Calls for one path must not overlap.
+ * content is the same, it needs no free space, so a daemon can start on a full disk. Calls for one path must not
+ * overlap.
  */
 export async function replaceFile(
   files: Pick<Files, 'read' | 'write' | 'rename' | 'syncDirectory'>,

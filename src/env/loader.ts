@@ -1,4 +1,4 @@
-/** Loads a module on demand, and returns one of its values. So a program parses only the code that it runs. */
+/** Loads a module on demand, and returns one of its values, so that a process parses only the code that it runs. */
 export type Loader<T> = () => Promise<T>
 
 /** Runs the loaders that are present, and keeps their order. */

@@ -20,7 +20,7 @@ export class PacedSocket extends Duplex {
 
   /**
    * @param awaitedResponse returns the last response that the client still expects after it has stopped writing. The
-   * server learns of that end only afterwards, because it would close the connection.
+   * server is told of the half-close only after that response, because it would otherwise close the connection.
    */
   constructor(socket: Socket, awaitedResponse: () => ServerResponse | undefined) {
     // Never read ahead of the server, so that at most one slice waits here.

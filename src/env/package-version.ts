@@ -2,7 +2,9 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The download of `skep` defines this. It has no package, and a `package.json` near it is somebody else's. */
+/**
+ * Defined only in the standalone download of `skep`. That has no package, so any `package.json` near it is unrelated.
+ */
 declare const downloadedVersion: string | undefined
 
 /** Returns the nearest directory above the compiled files that has a `package.json`, or undefined for the download. */

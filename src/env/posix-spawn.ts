@@ -13,7 +13,7 @@ export interface ProcessOptions {
   readonly timeoutMs: number
 }
 
-/** A process that a signal has ended has no outputs, because its children may survive and keep them open. */
+/** A process killed by a signal returns no output, because its children may survive and keep the pipes open. */
 export type ProcessResult =
   | { readonly code: number; readonly stdout: string; readonly stderr: string }
   | { readonly signal: string }
@@ -123,7 +123,7 @@ function spawn(
   if (argv.some((word) => word.includes('\0'))) throw new SystemCallError('spawn', constants.errno.EINVAL)
   const attributes = Buffer.alloc(opaqueBytes)
   initAttributes(attributes)
-  // Otherwise the process would inherit that Node.js ignores SIGPIPE.
+  // Reset the signal handlers. Node.js ignores SIGPIPE, and the process would inherit that.
   setDefaultSignals(attributes, allSignals)
   setFlags(attributes, POSIX_SPAWN_SETSIGDEF_SETSIGMASK)
   const actions = Buffer.alloc(opaqueBytes)
@@ -143,7 +143,9 @@ function check(errno: number): void {
   if (errno !== 0) throw new SystemCallError('spawn', errno)
 }
 
-/** Asks for each PID, because the other children belong to Node.js. One SIGCHLD may stand for several exits. */
+/**
+ * Waits for each PID separately, because the other children belong to Node.js. One SIGCHLD may stand for several exits.
+ */
 function reapExited(): void {
   const status = new Int32Array(1)
   for (const [pid, onExit] of running) {

@@ -1,4 +1,4 @@
-// A thin cover over tar-stream: it turns streams into iterables, and bounds the cost of a hostile archive.
+// A thin wrapper around tar-stream. It turns streams into iterables, and bounds the cost of a hostile archive.
 import { extract, pack, type Extract, type Pack } from 'tar-stream'
 import { asError } from './as-error.js'
 
@@ -60,7 +60,7 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
     if (!Number.isSafeInteger(size)) throw new Error('a file in the archive has an invalid size')
     if (type === 'directory' && size > 0) throw new Error('a directory in the archive has a size')
     const pieces = (entry as AsyncIterable<Buffer>)[Symbol.asyncIterator]()
-    // An entry that has failed before its first read no longer knows why.
+    // Prefer `failure`, because an entry that fails before its first read loses the original error.
     const next = () => pieces.next().catch((error: unknown) => Promise.reject(failure ?? asError(error)))
     // This iterator has no `return`, which would destroy the whole archive when a reader leaves one file early.
     const content = { [Symbol.asyncIterator]: () => ({ next }) }
@@ -69,7 +69,10 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
   }
 }
 
-/** Leaves the input open if the reader stops early, because an HTTP request must still get its answer. */
+/**
+ * Passes the archive to the parser. Leaves it open if the reader stops early, because an HTTP request must still get
+ * its response.
+ */
 async function feed(entries: Extract, archive: AsyncIterable<Uint8Array>): Promise<void> {
   let [position, endOfFile] = [0, 0]
   entries.on('entry', ({ size }, { offset }) => (endOfFile = offset + size))
@@ -85,7 +88,7 @@ async function feed(entries: Extract, archive: AsyncIterable<Uint8Array>): Promi
   entries.end(undefined)
 }
 
-/** Writes a piece, and waits until there is room for the next. @returns false if the stream takes no more. */
+/** Writes a piece, and waits until the stream accepts the next. @returns false if the stream takes no more. */
 async function write(stream: ReturnType<Pack['entry']>, piece: Uint8Array): Promise<boolean> {
   if (!stream.destroying && !stream.write(piece))
     await new Promise<void>((resolve) => {

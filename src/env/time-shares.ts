@@ -3,7 +3,9 @@ import type { Env } from './env.js'
 
 /** One client's share of the event loop. */
 interface TimeShare {
-  /** Runs `fn` in the client's next turn. The client pays for it, and for all that follows without a wait for I/O. */
+  /**
+   * Runs `fn` in the client's next turn. The client is charged for it, and for all callbacks that follow without I/O.
+   */
   readonly defer: (fn: () => void) => void
   /** Charges an estimate in ms, for work that runs outside the client's turns. */
   readonly spend: (ms: number) => void
@@ -27,7 +29,7 @@ export class TimeShares {
   #isScheduled = false
   #cancelTimer: (() => void) | undefined
 
-  /** @param limits the milliseconds of all clients together. */
+  /** @param limits the milliseconds that all clients together may use. */
   constructor(env: Env, limits: BudgetLimits) {
     this.#env = env
     this.#limits = limits

@@ -34,7 +34,7 @@ const tickMs = 100
 /** A follower usually campaigns after 10 to 20 silent ticks. */
 const electionTicks = 10
 
-/** Heartbeats are most of an idle manager's work. TCP loses none, so few are enough for one election timeout. */
+/** Heartbeats are most of an idle manager's work. TCP does not lose them, so a few per election timeout are enough. */
 const heartbeatsPerTimeout = 5
 
 /** Read request IDs count up from a random number below this limit, which keeps them within the safe integer range. */

@@ -14,14 +14,17 @@ export type AuditEntry = AuditAttempt &
   Pick<AuditRecord, 'request'> & { readonly count?: number }
 
 /**
- * Each user has two logs, so that no flood erases another user's records, and no flood of refusals erases a write.
- * Failures count as refusals. These are the numbers of records that a log keeps.
+ * The number of records that an audit log keeps. Each user has one log for writes and one for refusals and failures. So
+ * a flood cannot erase another user's records, and a flood of refusals cannot erase a write.
  */
 const auditLimits = { writes: 2000, refusals: 500 } as const
 /** A full log loses this many records at once, because finding the oldest means sorting it. */
 const trimStep = 100
 
-/** Within this time, equal refusals from one address share a record. Beyond `maxDistinctRefusals`, all others share one. */
+/**
+ * Within this time, equal refusals from one address share a record. After `maxDistinctRefusals` different ones, all
+ * further refusals share one record.
+ */
 const mergeMs = 3_600_000
 const maxDistinctRefusals = 20
 export const furtherRefusals = {

@@ -1,4 +1,5 @@
-// The keys of indexes that readers compute too. Routes use them on workers, which load no tables.
+// Index keys that readers also need to compute. They have their own file because routes use them on workers, which
+// never load the tables.
 import type { Task } from '../model/objects.js'
 import { joinsProxyNetwork, proxyNetwork } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'

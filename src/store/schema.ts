@@ -47,7 +47,7 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(publishedText)
 
-/** A retired secret or config has given up its name and its stack. The key `retired` of `state` finds it. */
+/** A retired secret or config is not indexed by name or stack. The index `state` finds it under the key `retired`. */
 const fileIndexes = {
   name: indexBy((file: Secret | Config) => (file.isRetired ? undefined : file.spec.Name), lowerCase),
   stack: byValue((file: Secret | Config) => (file.isRetired ? undefined : getStackName(file))),

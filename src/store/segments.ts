@@ -68,8 +68,8 @@ interface Segment {
 }
 
 /**
- * The fields that most tasks of a service have in common. A segment has `sameAsPrevious` for one that equals that of the task
- * before. Loaded tasks then share one copy, which saves memory, and time at each start.
+ * The fields that most tasks of a service have in common. If a field equals that of the previous task, the segment
+ * stores `sameAsPrevious` instead. Loaded tasks then share one copy, which saves memory and startup time.
  */
 const commonFields = ['serviceId', 'serviceAnnotations', 'endpoint'] as const
 const sameAsPrevious = 0

@@ -5,7 +5,7 @@ import { tryOr } from '../expected-errors.js'
 import type { SqlFailure, Write } from './messages.js'
 import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
-/** The limit of the prepared statement cache. Only a safety bound: the program has far fewer statements. */
+/** The limit of the prepared statement cache. It is only a safety bound, because skepd has far fewer statements. */
 const preparedStatements = 500
 /** Keep the page cache small, because most rows are read only once, at startup. The default would waste 16 MB. */
 const cacheKiB = 1024
@@ -15,7 +15,7 @@ const busyTimeoutMs = 5000
 
 /** The codes that SQLite gives for a full disk, or for one without free inodes. */
 const mayBeDiskFull = /^SQLITE_(FULL|CANTOPEN|IOERR_SHM)/
-/** The codes of failures that no single write has caused. */
+/** The error codes that point to the disk, and not to one particular write. */
 const diskFault = /^SQLITE_(FULL|CANTOPEN|IOERR|BUSY)/
 
 /** The only connection that writes to the database. It runs in the thread of `worker.ts`. */
@@ -26,7 +26,7 @@ export class DatabaseConnection {
   readonly #broken = new Map<string, SqlFailure>()
   readonly #freeUpSpace: () => boolean
 
-  /** Like the constructor, but makes room and tries again if the disk is full. */
+  /** Like the constructor, but frees up space and tries again if the disk is full. */
   static open(path: string, schema: readonly string[], freeUpSpace: () => boolean): DatabaseConnection {
     for (;;) {
       try {
@@ -90,7 +90,7 @@ export class DatabaseConnection {
     } catch (error) {
       if (this.#db.inTransaction) this.#db.exec('ROLLBACK')
       const failure = toFailure(error)
-      // The write-ahead log may have room of its own after a checkpoint, so the first retry frees nothing.
+      // The first retry frees no space, because a checkpoint alone may let the write-ahead log reuse its file.
       if (!mayBeDiskFull.test(failure.code) || (isRetry && !this.#freeUpSpace())) return failure
       // If the database file cannot grow either, the commit reports that.
       tryOr(undefined, () => this.checkpoint())

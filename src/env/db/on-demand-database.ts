@@ -3,7 +3,7 @@ import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } 
 
 type OpenDatabase = Omit<Database, 'copyTo'>
 
-/** A new thread costs about 0.1 s of CPU time, so the thread outlasts the pauses of a deployment. */
+/** A new thread costs about 0.1 s of CPU time, so keep the thread through the short pauses of a deployment. */
 export const closeAfterIdleMs = 30_000
 
 /**

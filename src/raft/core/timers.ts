@@ -1,6 +1,8 @@
 /** When the leader is known to be down, followers spread their elections over this many ticks to avoid a split vote. */
 const expireSoonTicks = 5
-/** Healthy members may need this many terms in a row, because votes can split. Each further one doubles the timeout. */
+/**
+ * Healthy members may need this many terms in a row, because votes can split. Each further term doubles the timeout.
+ */
 const usualTerms = 3
 const maxDoublings = 3
 /** Each time that a term has lasted this many election timeouts, one recent term is forgotten. */
@@ -34,8 +36,8 @@ export class Timers {
   }
 
   /**
-   * Records a new term. With PreVote, a term begins only if a majority responds. So many terms in a row mean that the
-   * members are too slow for the timeout, and not that they are down.
+   * Records a new term. With PreVote, a term begins only if a majority responds. So if many terms follow each other,
+   * the members are up, but too slow for the timeout.
    */
   noteTerm(): void {
     this.#calmElapsed = 0

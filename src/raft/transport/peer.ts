@@ -174,7 +174,7 @@ export class Peer {
         const err = asError(error).message
         this.#log.debug({ err }, 'no connection to the member')
         this.#lost()
-        // A host that refuses is up, but the process is not.
+        // A refused connection means that the host is up, but the process is not.
         if (hasErrno(error, 'ECONNREFUSED') && !this.#stopped) this.#host.onGone(this.#member.id)
       },
     )

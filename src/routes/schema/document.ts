@@ -158,7 +158,8 @@ function buildResponse(given: ResponseSpec): unknown {
   const { description, schema, mediaTypes = ['application/json'], itemSchema } = given
   // OpenAPI 3.2 has `itemSchema` for streams. Our document is version 3.0, so it uses an `x-` extension.
   const body = { schema, ...(itemSchema !== undefined && { 'x-itemSchema': itemSchema }) }
-  // No generator that we test splits lines. With bytes first, a client returns the stream, and has the type of a line.
+  // No generator that we test splits a stream into lines. So list the bytes first, which makes a client return the raw
+  // stream, and the lines second, which gives it their type.
   if (mediaTypes.every((type) => type === linesType))
     return { description, content: { [bytesType]: body, [linesType]: { schema: itemSchema } } }
   const isBytes = 'format' in schema && schema.format === 'binary'

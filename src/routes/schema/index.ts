@@ -27,7 +27,7 @@ import type { relayedRoutes } from './engine/routes.js'
 import { lifecycleOperations, serviceActions } from './lifecycle.js'
 import { deploymentOperations } from './progress.js'
 
-/** The operations that Skep answers itself, for its clients. */
+/** The operations that Skep serves itself. Its clients take their types from this list. */
 export const operations = [
   ...Object.values(accessOperations),
   ...Object.values(backupOperations),

@@ -16,7 +16,9 @@ export type ParamsOf<O> = O extends { readonly route: infer Route }
   ? { readonly [Name in NamesIn<Route>]: string }
   : never
 
-/** The query as a handler gets it. Docker's routes get texts, because each of them parses in its own way. */
+/**
+ * The query as a handler gets it. Docker's routes get strings, because each of them parses its parameters differently.
+ */
 export type QueryOf<O, Query = Declared<O>> = O extends { readonly route: `${string} /skep/${string}` }
   ? {
       readonly [Name in keyof Query]:

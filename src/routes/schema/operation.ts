@@ -7,7 +7,7 @@ import type { Tag } from './tags.js'
 /** `discover` is the role of a task's discovery socket. */
 export type ApiRole = 'discover' | (typeof userRoles)[number]
 
-/** All that the server must know about a route. An `Operation` adds the schemas. */
+/** Everything that the server must know about a route. An `Operation` adds the schemas. */
 export interface RouteDefinition {
   readonly route: RouteName
   /**

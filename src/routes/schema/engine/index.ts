@@ -6,7 +6,7 @@ import { imageOperations } from './image-operations.js'
 
 /**
  * The engine's operations, for the OpenAPI document only; `../../engine.ts` passes the requests through. The list
- * covers the operations that programs commonly need, not the whole engine API.
+ * covers the operations that clients commonly need, not the whole engine API.
  */
 export const engineOperations = {
   ...containerOperations,
