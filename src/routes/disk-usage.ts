@@ -43,7 +43,7 @@ export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: Ro
     const usage = (await new DockerClient(engine).json('GET', request.url)) as Usage
     const isVerbose = lenientBoolean(request.query, 'verbose')
     const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
-    const selected = Object.entries(sums(usage, isVerbose)).filter(
+    const selected = Object.entries(computeTotals(usage, isVerbose)).filter(
       ([, { type }]) => types.length === 0 || types.includes(type),
     )
     const response = Object.fromEntries(selected.map(([name, { sum }]) => [name, sum]))
@@ -52,7 +52,7 @@ export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: Ro
 }
 
 /** Behaviour: docker/cli cli/command/formatter/disk_usage.go. */
-function sums(usage: Usage, isVerbose: boolean) {
+function computeTotals(usage: Usage, isVerbose: boolean) {
   const { LayersSize: layersSize = 0, Images, Containers, Volumes, BuildCache } = usage
   const images = (Images ?? []).map(({ Size, SharedSize, Containers: users }) => ({
     size: Size < 0 || SharedSize < 0 ? 0 : Size - SharedSize,

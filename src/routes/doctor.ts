@@ -21,7 +21,7 @@ export function doctorRoutes(app: FastifyInstance, { backend }: RouteContext): v
   const { swarm, daemon, examine } = backend
   serve(app, doctorOperation, async ({ query }, reply) => {
     const { nodeId } = swarm.status()
-    const others = query.all ? otherNodes(swarm, nodeId) : []
+    const others = query.all ? listOtherNodes(swarm, nodeId) : []
     const nodes = await Promise.all([
       examine().then((findings) => ({ nodeId: nodeId ?? '', hostname: daemon.hostname, findings })),
       ...mapLimit(others, nodesAtOnce, (node) => examineRemote(swarm, node)),
@@ -38,7 +38,7 @@ export function doctorRoutes(app: FastifyInstance, { backend }: RouteContext): v
  * Returns all other nodes, sorted by name. Works without a leader, because the doctor must report that problem too.
  * @throws {SwarmError} Unavailable if this node is not a manager.
  */
-function otherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly Node[] {
+function listOtherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly Node[] {
   const manager = swarm.localManager()
   if (manager === undefined) {
     throw new SwarmError('Unavailable', 'This node is not a swarm manager, so it cannot ask other nodes.')

@@ -193,7 +193,7 @@ export class DrainPlanner {
     )
     return [...new Set(tasks)]
       .filter((task) => isLive(task) && isActiveTask(task) && replicas.includes(replicaName(task)))
-      .map((task) => withNode(task, nodeId))
+      .map((task) => assumeRunningOn(task, nodeId))
   }
 
   async #forecast(task: Task, moves: readonly Move[]): Promise<Forecast> {
@@ -211,7 +211,7 @@ export class DrainPlanner {
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))
       return forecast('stop', 'its restart condition is none, so it does not start again')
-    const successors = this.#nodesOfSuccessors(task)
+    const successors = this.#listSuccessorHosts(task)
     if (successors.length > 0 && reported.length === 0) return forecast('move', '', successors)
     const isMovable = runsAsDesired(task) && !isTiedToNode(this.#view, task)
     const { nodes, localData } = await explainTask(this.#env, this.#store, task, this.#signal, {
@@ -227,7 +227,7 @@ export class DrainPlanner {
       if (isMovable || data === '') return forecast(outcome, 'no other node can run it')
       return { ...forecast(outcome, data), leavesData: true }
     }
-    this.#assumed.push(withNode(task, emptiest.nodeId))
+    this.#assumed.push(assumeRunningOn(task, emptiest.nodeId))
     const hostnames = others.map(({ hostname }) => hostname)
     if (data === '') return forecast('move', '', hostnames)
     return { ...forecast('move without its data', data, hostnames), leavesData: true }
@@ -251,7 +251,7 @@ export class DrainPlanner {
   }
 
   /** Returns the host names of the nodes that have a successor of the task, once the drain has begun. */
-  #nodesOfSuccessors(task: Task): readonly string[] {
+  #listSuccessorHosts(task: Task): readonly string[] {
     return this.#view.tasks
       .by('slot', slotKey(task))
       .filter((other) => isLive(other) && isAssigned(other) && other.nodeId !== task.nodeId)
@@ -260,6 +260,6 @@ export class DrainPlanner {
   }
 }
 
-function withNode(task: Task, nodeId: string): Task {
+function assumeRunningOn(task: Task, nodeId: string): Task {
   return { ...task, nodeId, status: { ...task.status, state: TaskState.Running } }
 }

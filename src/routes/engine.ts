@@ -7,9 +7,9 @@ import { parseImageReference } from '../model/images/image-reference.js'
 import { registryAuthHeader, type RegistryCredentials } from '../worker/executor/registry/credentials.js'
 import { nodeCredentials } from '../worker/executor/registry/docker-config.js'
 import type { RouteContext } from './context.js'
-import { withBody } from './http/body.js'
+import { copyWithBody } from './http/body.js'
 import { relay, takeOver } from './http/engine.js'
-import { closingOf } from './http/stream.js'
+import { getCloseSignal } from './http/stream.js'
 import { strictBoolean } from './http/query.js'
 import { relayedRoutes } from './schema/engine/routes.js'
 import type { Method } from './schema/route-name.js'
@@ -84,7 +84,7 @@ export function forwardWithBody(
 ): void {
   mustBeAdministrator(request)
   takeOver(reply)
-  engine.passThrough(withBody(request.raw, body), reply.raw, request.url, request.apiVersion)
+  engine.passThrough(copyWithBody(request.raw, body), reply.raw, request.url, request.apiVersion)
 }
 
 /** A second line of defence, in case a route that reaches the engine is opened to other roles by mistake. */
@@ -112,7 +112,7 @@ async function inspectDistribution(
   const headers = { 'X-Registry-Auth': login }
   return engine.call(
     { method: 'GET', path: `/distribution/${name}/json`, headers },
-    closingOf(request.socket),
+    getCloseSignal(request.socket),
   )
 }
 

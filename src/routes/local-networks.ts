@@ -22,8 +22,8 @@ export async function localNetworks(
     const rank = ({ Driver }: NetworkInspect) => Number(Driver === driverName)
     return (networks ?? [])
       .toSorted((a, b) => rank(a) - rank(b))
-      .map(asCurrent)
-      .map(asSeen)
+      .map(addEnableIpv4)
+      .map(toClientView)
   } catch (error) {
     env.log.warn({ err: error }, "could not list the engine's networks")
     return []
@@ -38,7 +38,7 @@ export async function localNetwork(
 ): Promise<NetworkInspect | undefined> {
   const path = `/networks/${encodeURIComponent(id)}${verbose ? '?verbose=true' : ''}`
   const response = await latestResponse(engine, path)
-  return response && asCurrent(parseBody(response) as NetworkInspect)
+  return response && addEnableIpv4(parseBody(response) as NetworkInspect)
 }
 
 /** The engine drivers that can back an overlay network: Skep's own, or `bridge` on nodes without overlay support. */
@@ -48,12 +48,12 @@ const overlayBackingDrivers = new Set([driverName, 'bridge'])
  * Returns an engine network as API clients should see it. If it backs a swarm network, it takes on that network's ID,
  * name and settings.
  */
-function asSeen(network: NetworkInspect): LocalNetwork {
+function toClientView(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
   if (id === undefined || name === undefined) return { network, engineId: network.Id }
   const swarmNetwork = {
     ...network,
-    ...overlaySettings(network),
+    ...getOverlaySettings(network),
     Id: id,
     Name: name,
     Scope: 'swarm',
@@ -67,7 +67,7 @@ function asSeen(network: NetworkInspect): LocalNetwork {
  * Returns an overlay network's subnets and other settings as the swarm defines them. They come from the options passed
  * to Skep's network driver, because the engine's local network is configured differently.
  */
-function overlaySettings({ Options }: NetworkInspect): object {
+function getOverlaySettings({ Options }: NetworkInspect): object {
   const purpose = parsePurpose(Options ?? {})
   if (purpose?.kind !== 'overlay') return {}
   const { internal, subnets } = purpose.network
@@ -80,7 +80,7 @@ function overlaySettings({ Options }: NetworkInspect): object {
 }
 
 /** Adds the `EnableIPv4` field if it is missing. Older engines do not report it, and always have IPv4 on. */
-function asCurrent({
+function addEnableIpv4({
   Name,
   Id,
   Created,

@@ -13,7 +13,10 @@ export function recoveryRoutes(
   { env, backend: { swarm }, events }: RouteContext,
 ): void {
   /** Streams the backup, and records the backup time in the swarm after the last byte was sent. */
-  async function* noted(access: RequestAccess, content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  async function* recordWhenSent(
+    access: RequestAccess,
+    content: AsyncIterable<Buffer>,
+  ): AsyncGenerator<Buffer> {
     yield* content
     try {
       const { control } = await access.manager()
@@ -37,7 +40,7 @@ export function recoveryRoutes(
     const { content } = await swarm.backup({ unlockKey, stale })
     reply.raw.setHeader('Content-Type', archiveType)
     // With `stale`, the backup may miss recent changes, so do not record it as the swarm's latest backup.
-    const sent = stale ? content : noted(access, content)
+    const sent = stale ? content : recordWhenSent(access, content)
     return reply.send(Readable.from(sent, { objectMode: false }))
   })
 

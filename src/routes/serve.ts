@@ -9,14 +9,14 @@ import type {
 } from 'fastify'
 import type { TSchema } from 'typebox'
 import type { Spec } from '../model/spec/schema.js'
-import { requestDecoder } from './decode/request.js'
+import { createRequestDecoder } from './decode/request.js'
 import type { JsonReply } from './http/response.js'
 import { handleKeyed, createKeyCheck } from './repeats.js'
 import type { ParamsOf, QueryOf, ResponseOf } from './schema/infer.js'
 import { isOperation, isOwnWrite, type RouteDefinition } from './schema/operation.js'
 import { splitRoute } from './schema/route-name.js'
 
-/** Tells Fastify the type of each part of a request after `requestDecoder`. */
+/** Tells Fastify the type of each part of a request after `createRequestDecoder`. */
 interface DecodedTypes extends FastifyTypeProvider {
   readonly validator: this['schema'] extends readonly [infer O, infer Part extends keyof Parts<unknown>]
     ? Parts<O>[Part]
@@ -70,7 +70,7 @@ export function serve<const O extends RouteDefinition>(
     url: routerPath(definition),
     config: { definition },
     onRequest: hooks,
-    preValidation: (operation && requestDecoder(operation)) ?? [],
+    preValidation: (operation && createRequestDecoder(operation)) ?? [],
     preHandler: (operation && createKeyCheck(operation)) ?? [],
     handler: (request, reply) => {
       const handle = () => handler(typed(request), reply.code(status))

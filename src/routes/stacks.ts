@@ -28,7 +28,7 @@ import { invalidInput } from './decode/strict.js'
 import { localNetworks } from './local-networks.js'
 import { createInspector } from './local-volumes/list.js'
 import { sendJson, sendList } from './http/response.js'
-import { isNetworkPlugin, takenNames } from './networks/create.js'
+import { isNetworkPlugin, listTakenNames } from './networks/create.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
 import { namedChanges, type PlannedRelease } from './services/named-changes.js'
@@ -59,7 +59,7 @@ interface WantedStack {
   readonly leaveData: readonly string[]
   readonly warnings?: readonly string[]
   /** Returns the notes on mounts that a plan with these changes shows. */
-  readonly notesOn?: (changes: readonly ReturnType<typeof described>[]) => readonly string[]
+  readonly notesOn?: (changes: readonly ReturnType<typeof describeChange>[]) => readonly string[]
   /** The deployment's message, unless the request has its own. */
   readonly message?: string | undefined
   readonly rollbackTo?: number
@@ -88,11 +88,11 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 
   serve(app, operations.model, async ({ access, params: { id: name }, query }, reply) => {
     const { view } = await access.manager()
-    const found = findInHistory(view, name, 'deployment', query.deployment)
-    const deploymentId = getDeploymentId(found)
-    if (found.model === undefined)
+    const entry = findInHistory(view, name, 'deployment', query.deployment)
+    const deploymentId = getDeploymentId(entry)
+    if (entry.model === undefined)
       throw notFound('stack', name, `deployment ${deploymentId} was not made from a Compose model`)
-    return sendJson(reply, { deploymentId, model: JSON.parse(found.model) as Record<string, unknown> })
+    return sendJson(reply, { deploymentId, model: JSON.parse(entry.model) as Record<string, unknown> })
   })
 
   serve(app, operations.logs, (request, reply) =>
@@ -110,22 +110,22 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
   })
 
   serve(app, operations.plan, async (request, reply) =>
-    sendJson(reply, await withModel(context, request, plan)),
+    sendJson(reply, await runWithModel(context, request, plan)),
   )
   serve(app, operations.deploy, async (request, reply) =>
-    sendJson(reply, await withModel(context, request, deploy)),
+    sendJson(reply, await runWithModel(context, request, deploy)),
   )
   serve(app, operations.planSpecs, async (request, reply) =>
-    sendJson(reply, await plan(context, request, () => sentStack(request))),
+    sendJson(reply, await plan(context, request, () => readSentStack(request))),
   )
   serve(app, operations.deploySpecs, async (request, reply) =>
-    sendJson(reply, await deploy(context, request, () => sentStack(request))),
+    sendJson(reply, await deploy(context, request, () => readSentStack(request))),
   )
   serve(app, operations.planRollback, async (request, reply) =>
-    sendJson(reply, await plan(context, request, (view) => earlierStack(view, request))),
+    sendJson(reply, await plan(context, request, (view) => readEarlierStack(view, request))),
   )
   serve(app, operations.rollback, async (request, reply) =>
-    sendJson(reply, await deploy(context, request, (view) => earlierStack(view, request))),
+    sendJson(reply, await deploy(context, request, (view) => readEarlierStack(view, request))),
   )
 }
 
@@ -142,7 +142,7 @@ async function sendHistory(
     // Find an earlier deployment with the same specs. Viewers get no `returnsTo`, because their specs are redacted, so
     // different ones may look equal.
     const twin = history.slice(0, at).findLast(({ services }) => isDeepStrictEqual(services, state.services))
-    const changes = serviceChanges(history[at - 1]?.services ?? [], state.services)
+    const changes = compareServices(history[at - 1]?.services ?? [], state.services)
     const deployment = {
       ...toVerdict(state),
       current: at === history.length - 1,
@@ -150,7 +150,7 @@ async function sendHistory(
       author: state.author,
       message: state.message,
       returnsTo: twin && access.role !== 'view' ? getDeploymentId(twin) : undefined,
-      changes: changes.map((change) => described(view, change)),
+      changes: changes.map((change) => describeChange(view, change)),
       stack: withSpecs ? toStackSpec(state) : undefined,
     }
     return Buffer.from(stringifyExact(deployment))
@@ -162,11 +162,11 @@ async function sendHistory(
   return sendList(reply, [...history.entries()].reverse(), encode, [head, ']}\n'])
 }
 
-async function plan(context: RouteContext, request: StackRequest, draftOf: Drafter) {
+async function plan(context: RouteContext, request: StackRequest, makeDraft: Drafter) {
   const { access } = request
   const manager = await access.manager()
   const { control, view, wholeView } = manager
-  const draft = await draftOf(view)
+  const draft = await makeDraft(view)
   const { stack, warnings = [] } = draft
   const args = await buildDeployArguments(context, request, manager, draft)
   const { basis, changes, effects = [] } = await control.deployStack({ ...args, dryRun: true })
@@ -174,7 +174,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const notes = await checkData(context.env, access, view, stack)
   const { volumeNotes } = await import('../manager/data/plan-notes.js')
   const release = { services: stack.services, message: messageText(draft.message) }
-  const shown = changes.map((change) => described(view, change, release))
+  const shown = changes.map((change) => describeChange(view, change, release))
   const networkWarning = reachWarning(view)
   return {
     basis,
@@ -190,21 +190,21 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   }
 }
 
-async function deploy(context: RouteContext, request: DeployRequest, draftOf: Drafter) {
+async function deploy(context: RouteContext, request: DeployRequest, makeDraft: Drafter) {
   const { access, query, headers } = request
   const { basis, author = '' } = query
   const { name } = access.caller
   // A caller with a certificate cannot claim to be someone else.
   const authorName = isHostCaller(name) && author !== '' ? author : name
   const { result, earlier } = await writeOnce(request, async (manager) => {
-    const draft = await draftOf(manager.view)
+    const draft = await makeDraft(manager.view)
     const args = await buildDeployArguments(context, request, manager, draft)
     await checkData(context.env, access, manager.view, draft.stack)
     const stored = await manager.control.deployStack({
       ...args,
       dryRun: false,
       model: draft.model,
-      registryAuths: registryAuths(headers['x-registry-config']),
+      registryAuths: parseRegistryConfig(headers['x-registry-config']),
       ...(basis !== undefined && { basis }),
       // Strip control characters, because other users see these texts in their terminals.
       author: printable(authorName).slice(0, longestAuthor),
@@ -212,7 +212,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
     })
     return {
       ...stored,
-      changes: stored.changes.map((change) => described(manager.view, change)),
+      changes: stored.changes.map((change) => describeChange(manager.view, change)),
       warnings: draft.warnings,
     }
   })
@@ -222,7 +222,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
   return { ...deployment, changes, warnings }
 }
 
-function sentStack({
+function readSentStack({
   body,
   query,
 }: Pick<RequestOf<typeof operations.planSpecs>, 'body' | 'query'>): WantedStack {
@@ -231,7 +231,7 @@ function sentStack({
   if (JSON.stringify(body.sources ?? []).length > longestSources)
     throw invalidInput({ field: 'sources' }, 'invalid', `is longer than ${longestSources} characters`)
   return {
-    stack: completed(body),
+    stack: fillInDefaults(body),
     prune: query.prune,
     leaveData: query.leaveData,
     message: query.message,
@@ -239,19 +239,19 @@ function sentStack({
 }
 
 /** Plans or deploys the Compose model in a request. If a spec is refused, the error names the key in the model. */
-async function withModel<R extends RequestOf<typeof operations.plan | typeof operations.deploy>, T>(
+async function runWithModel<R extends RequestOf<typeof operations.plan | typeof operations.deploy>, T>(
   context: RouteContext,
   request: R,
-  use: (context: RouteContext, request: R, draftOf: Drafter) => Promise<T>,
+  use: (context: RouteContext, request: R, makeDraft: Drafter) => Promise<T>,
 ): Promise<T> {
   let explain = (error: unknown) => error
   try {
     return await use(context, request, async () => {
       const { translateModel } = await import('./compose/index.js')
-      const logins = registryAuths(request.headers['x-registry-config'])
+      const logins = parseRegistryConfig(request.headers['x-registry-config'])
       const { body, warnings, notesOn, model, ...translated } = await translateModel(context, request, logins)
       explain = translated.explain
-      return { ...sentStack({ body, query: request.query }), warnings, notesOn, model }
+      return { ...readSentStack({ body, query: request.query }), warnings, notesOn, model }
     })
   } catch (error) {
     throw explain(error)
@@ -266,28 +266,28 @@ function findInHistory(view: View, name: string, parameter: string, id: string |
   const history = stackHistory(view, name)
   if (history.length === 0) throw stackNotFound(name)
   const latest = history.findLast(({ attempt }) => attempt) ?? history.at(-1)
-  const found = id === undefined ? latest : findDeployment(view, id)
-  if (found?.stack !== name) {
+  const entry = id === undefined ? latest : findDeployment(view, id)
+  if (entry?.stack !== name) {
     const known = history.map(getDeploymentId).reverse().join(', ')
     throw new SwarmError('NotFound', `stack ${name} has no deployment ${id}: it has ${known}`, {
       details: { kind: 'stack', name, parameter },
     })
   }
-  return found
+  return entry
 }
 
-function earlierStack(
+function readEarlierStack(
   view: View,
   { params, query }: RequestOf<typeof operations.planRollback | typeof operations.rollback>,
 ): WantedStack {
-  const found = findInHistory(view, params.id, 'to', query.to)
+  const entry = findInHistory(view, params.id, 'to', query.to)
   return {
-    stack: toStackSpec(found),
-    model: found.model,
+    stack: toStackSpec(entry),
+    model: entry.model,
     prune: true,
     leaveData: query.leaveData,
-    message: found.message,
-    rollbackTo: found.number,
+    message: entry.message,
+    rollbackTo: entry.number,
     rollbackFrom: query.from,
   }
 }
@@ -324,7 +324,7 @@ async function checkData(
   return checkStackData(view, services, dataNodes, createInspector(env, access))
 }
 
-function completed(body: StackBody): StackSpec {
+function fillInDefaults(body: StackBody): StackSpec {
   const { networks = [], configs = [], secrets = [], services, dependencies = [], dataNodes = [] } = body
   return {
     networks,
@@ -376,7 +376,7 @@ async function buildDeployArguments(
 }
 
 /** Returns the services that were created, updated or removed between two deployments of a stack. */
-function serviceChanges(
+function compareServices(
   before: readonly WithName<ServiceSpec>[],
   after: readonly WithName<ServiceSpec>[],
 ): readonly StackChange[] {
@@ -394,7 +394,7 @@ function serviceChanges(
   return changes
 }
 
-function described(
+function describeChange(
   view: View,
   { kind, name, action, before, after, revision, note, keepsTasks, isDeferred }: StackChange,
   planned?: PlannedRelease,
@@ -415,7 +415,7 @@ async function findUnplaced(
   const unplaced = []
   for (const { name, after } of changes) {
     if (after === undefined) continue
-    const { nodes } = await explainTask(env, store, nextTask(store.view, name, after), closing, {
+    const { nodes } = await explainTask(env, store, buildHypotheticalTask(store.view, name, after), closing, {
       visibility: access.visibility,
     })
     if (nodes.some(({ fits }) => fits)) continue
@@ -431,7 +431,7 @@ async function findUnplaced(
  * Builds a hypothetical task with the new spec, to test where it could be scheduled. If the service has a running task,
  * the new one takes its place, so the resources that it reserves count as available.
  */
-function nextTask(
+function buildHypotheticalTask(
   view: View,
   name: string,
   { TaskTemplate: spec = {}, Labels: labels = {} }: ServiceSpec,
@@ -467,7 +467,7 @@ async function checkNewNetworks(
 ): Promise<readonly string[]> {
   const fresh = networks.filter(({ Name = '' }) => view.networks.by('name', Name.toLowerCase()).length === 0)
   if (fresh.length === 0) return []
-  const taken = takenNames(await localNetworks(env, engine), view).engine
+  const taken = listTakenNames(await localNetworks(env, engine), view).engine
   const plugins = []
   for (const { Name: name = '', Driver: driver = '' } of fresh) {
     if (taken.includes(name)) {
@@ -485,7 +485,7 @@ async function checkNewNetworks(
  * Parses the `X-Registry-Config` header into one `X-Registry-Auth` value per registry.
  * @throws {SwarmError} InvalidArgument if the header is malformed.
  */
-function registryAuths(header: string | string[] = ''): Readonly<Record<string, string>> {
+function parseRegistryConfig(header: string | string[] = ''): Readonly<Record<string, string>> {
   if (header.length === 0) return {}
   const logins = loginsShape.parse(Buffer.from(String(header), 'base64url').toString())
   if (logins === undefined)

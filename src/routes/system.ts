@@ -16,11 +16,11 @@ type Json = Readonly<Record<string, unknown>>
 
 /** `/_ping`, `/version`, `/info`. Behaviour: moby daemon/server/router/system. */
 export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): void {
-  serve(app, operations.ping, (_request, reply) => pingHeaders(backend, reply).send(Buffer.from('OK')))
+  serve(app, operations.ping, (_request, reply) => setPingHeaders(backend, reply).send(Buffer.from('OK')))
 
   serve(app, operations.pingHead, (_request, reply) => {
     reply.raw.setHeader('Content-Length', '0')
-    return pingHeaders(backend, reply).send()
+    return setPingHeaders(backend, reply).send()
   })
 
   serve(app, operations.version, async ({ access }, reply) =>
@@ -32,14 +32,14 @@ export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): v
     // A viewer or deployer gets only what Docker's CLI needs to deploy a stack. The rest describes the host or other
     // stacks.
     if (access.restriction !== undefined)
-      return sendUnchecked(reply, briefInfo(daemon, nodeInfo(swarm.status())))
+      return sendUnchecked(reply, buildBriefInfo(daemon, buildNodeInfo(swarm.status())))
     if (!query.skipEngine) return sendUnchecked(reply, await info(backend))
     await swarm.settled()
-    return sendUnchecked(reply, briefInfo(daemon, swarmInfo(swarm)))
+    return sendUnchecked(reply, buildBriefInfo(daemon, buildSwarmInfo(swarm)))
   })
 }
 
-function pingHeaders({ engine, swarm }: Backend, reply: FastifyReply): FastifyReply {
+function setPingHeaders({ engine, swarm }: Backend, reply: FastifyReply): FastifyReply {
   const { raw } = reply
   raw.setHeader('Content-Type', 'text/plain; charset=utf-8')
   raw.setHeader('Cache-Control', 'no-cache, no-store, must-revalidate')
@@ -77,8 +77,8 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   const latest = await latestResponse(engine, '/info')
   // This comes last, because a node that retries its start can become `pending` again while the engine responds.
   await swarm.settled()
-  const swarmSection = swarmInfo(swarm)
-  const response = latest === undefined ? withoutEngine(daemon) : (parseBody(latest) as Json)
+  const swarmSection = buildSwarmInfo(swarm)
+  const response = latest === undefined ? buildPlaceholderInfo(daemon) : (parseBody(latest) as Json)
   const { Swarm: _engines, Warnings: engineWarnings, ...rest } = response
   const warnings = Array.isArray(engineWarnings) ? [...(engineWarnings as readonly string[])] : []
   if (latest === undefined) {
@@ -100,9 +100,9 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   }
 }
 
-function briefInfo(daemon: DaemonFacts, Swarm: Json): Json {
+function buildBriefInfo(daemon: DaemonFacts, Swarm: Json): Json {
   return {
-    ...withoutEngine(daemon),
+    ...buildPlaceholderInfo(daemon),
     DockerRootDir: '',
     Name: daemon.hostname,
     Labels: [],
@@ -113,7 +113,7 @@ function briefInfo(daemon: DaemonFacts, Swarm: Json): Json {
 }
 
 /** Placeholder values for the engine's part of `/info`, used while the engine is unreachable. */
-function withoutEngine({ version, dataRoot }: DaemonFacts): Json {
+function buildPlaceholderInfo({ version, dataRoot }: DaemonFacts): Json {
   return {
     ID: '',
     Containers: 0,
@@ -144,10 +144,10 @@ const twoManagersWarning =
   '         Swarm for fault-tolerance.'
 
 /** Builds the `Swarm` section of `/info`. Behaviour: moby daemon/cluster/swarm.go, Info. */
-function swarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly string[] } {
+function buildSwarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly string[] } {
   const status = swarm.status()
   const manager = status.controlAvailable ? swarm.localManager() : undefined
-  const start = nodeInfo(status)
+  const start = buildNodeInfo(status)
   const cluster = manager && getCluster(manager.view)
   if (manager === undefined || cluster === undefined || status.error !== '')
     return { ...start, ...omitEmpty({ Cluster: manager && unknownCluster, Warnings: status.warnings }) }
@@ -166,7 +166,7 @@ function swarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly s
   }
 }
 
-function nodeInfo(status: NodeStatus): Json {
+function buildNodeInfo(status: NodeStatus): Json {
   const remoteManagers = status.remoteManagers.map(({ nodeId = '', addr }) => ({
     NodeID: nodeId,
     Addr: addr,

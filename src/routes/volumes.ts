@@ -14,7 +14,7 @@ import { Filters } from '../model/filters.js'
 import { liveReleases } from '../model/services/releases.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
-import { viewIfManager } from './access/request-access.js'
+import { readViewIfManager } from './access/request-access.js'
 import { serve, type RequestOf } from './serve.js'
 
 type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>
@@ -115,7 +115,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   /** Returns a view of the store, or undefined if this node cannot read it or the API version is too old. */
   async function tryGetView({ access, apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
-    return mayConcern ? viewIfManager(access) : undefined
+    return mayConcern ? readViewIfManager(access) : undefined
   }
 }
 

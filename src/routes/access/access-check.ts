@@ -21,7 +21,7 @@ import { describeRequest } from './describe-request.js'
 import { OpenRequests } from './open-requests.js'
 import { RequestAccess } from './request-access.js'
 import { mayCall } from './roles.js'
-import { refusalOfTask, TaskRequests, type TaskCaller } from './task-requests.js'
+import { createTaskRefusal, TaskRequests, type TaskCaller } from './task-requests.js'
 import { UserLimits } from './user-limits.js'
 import type { RouteDefinition } from '../schema/operation.js'
 
@@ -75,7 +75,7 @@ export class AccessCheck {
   ): RequestAccess | Promise<RequestAccess> {
     const caller = this.#identifyCaller(request)
     if ('taskId' in caller) {
-      if (reply === undefined) throw refusalOfTask()
+      if (reply === undefined) throw createTaskRefusal()
       this.#tasks ??= new TaskRequests(this.#env)
       const admitted = this.#tasks.admit(caller, definition, reply)
       return admitted.then((discovered) => RequestAccess.ofTask(caller.taskId, discovered))
@@ -86,7 +86,7 @@ export class AccessCheck {
 
   /** @throws {SwarmError} PermissionDenied for a task. */
   mustAllowUpgrades(request: IncomingMessage): void {
-    if ('taskId' in this.#identifyCaller(request)) throw refusalOfTask()
+    if ('taskId' in this.#identifyCaller(request)) throw createTaskRefusal()
   }
 
   /** Registers an in-memory connection, so that its requests run as the caller of this request. */

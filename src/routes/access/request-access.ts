@@ -11,7 +11,7 @@ import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import { megabytes, type Callee } from '../../wire/rpc/index.js'
 import type { ManagerBackend, ManagerReader, SwarmBackend } from '../backend.js'
-import { refusalOfTask, type Discovered } from './task-requests.js'
+import { createTaskRefusal, type Discovered } from './task-requests.js'
 import type { ApiRole } from '../schema/operation.js'
 
 /** A manager as one caller may use it. For a viewer or deployer, `view` lacks the other stacks. */
@@ -29,10 +29,10 @@ export const userBodyBound = { bytes: 4 * megabytes, values: 15_000 } as const
 
 type Managers = Pick<SwarmBackend, 'manager' | 'localManager' | 'getCallee'>
 const noManagers: Managers = {
-  manager: () => Promise.reject(refusalOfTask()),
+  manager: () => Promise.reject(createTaskRefusal()),
   localManager: () => undefined,
   getCallee() {
-    throw refusalOfTask()
+    throw createTaskRefusal()
   },
 }
 
@@ -153,7 +153,7 @@ export class RequestAccess {
  * Returns the cluster's state, or undefined if this node cannot read it (on a worker, for example). The network and
  * volume routes use it, because they must still serve the engine's own objects in that case.
  */
-export async function viewIfManager(access: RequestAccess): Promise<View | undefined> {
+export async function readViewIfManager(access: RequestAccess): Promise<View | undefined> {
   const reader = await access.read().catch(ignoring(SwarmError))
   return reader?.view
 }

@@ -50,7 +50,7 @@ const aboutDaemon = new Set<RouteDefinition>([
   systemOperations.version,
 ])
 
-export const refusalOfTask = () =>
+export const createTaskRefusal = () =>
   new SwarmError(
     'PermissionDenied',
     `this task has the label ${apiLabel}=discover, so its socket only lists services, tasks, networks and nodes`,
@@ -100,7 +100,7 @@ export class TaskRequests {
 
 async function check({ read }: TaskCaller, definition: RouteDefinition, { request, raw }: FastifyReply) {
   if (hasBody(request.raw)) raw.setHeader('Connection', 'close')
-  if (hasBody(request.raw) || !mayCall('discover', definition)) throw refusalOfTask()
+  if (hasBody(request.raw) || !mayCall('discover', definition)) throw createTaskRefusal()
   if (aboutDaemon.has(definition)) return undefined
   const accepted = definition === networkOperations.list ? networkFilters : cheapFilters
   const filters = Filters.parse(request.query as Query, accepted)

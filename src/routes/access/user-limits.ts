@@ -7,7 +7,7 @@ import { addTo } from '../../env/maps.js'
 import { getSocket } from '../../env/paced-socket.js'
 import type { ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
-import { closingOf } from '../http/stream.js'
+import { getCloseSignal } from '../http/stream.js'
 import type { TaskCaller } from './task-requests.js'
 
 /**
@@ -61,7 +61,7 @@ export class UserLimits {
     if ((this.#open.get(key) ?? 0) >= userLimits.openRequests)
       throw refusal(1, `${userLimits.openRequests} open requests on this manager: close some logs or shells`)
     // Watch the socket too, because a pipelined response that waits for its turn emits no `close` with its connection.
-    const { signal } = anySignal([closingOf(reply?.raw ?? socket), closingOf(socket)])
+    const { signal } = anySignal([getCloseSignal(reply?.raw ?? socket), getCloseSignal(socket)])
     signal.throwIfAborted()
     addTo(this.#open, key, 1)
     signal.addEventListener('abort', () => addTo(this.#open, key, -1))

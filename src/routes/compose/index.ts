@@ -14,7 +14,7 @@ import { Translator } from './translator.js'
 /** The limit on JSON values in an administrator's specs. One transaction stores them all, and blocks Raft meanwhile. */
 const maxValues = 25_000
 
-const translatorOf = memoize((context: RouteContext) => new Translator(context))
+const getTranslator = memoize((context: RouteContext) => new Translator(context))
 
 /**
  * Translates the Compose model in a request's body. The specs pass the same decoder and checks as those of a client.
@@ -42,7 +42,7 @@ export async function translateModel(
     logins,
     limits: access.bodyBound ?? { bytes: request.routeOptions.bodyLimit, values: maxValues },
   }
-  const { specs, model, paths, notes, warnings } = await translatorOf(context).translate(
+  const { specs, model, paths, notes, warnings } = await getTranslator(context).translate(
     access,
     job,
     createDisconnectSignal(request),

@@ -148,7 +148,7 @@ function runTranslator(
         reject(new SwarmError(refusal.code, refusal.message, refusal))
       } else {
         void respond(message.question)
-          .catch(asResponse)
+          .catch(toErrorResponse)
           .then((response) => send({ ...response, id: message.id }))
       }
     })
@@ -166,6 +166,6 @@ function explainExit(killedBy: NodeJS.Signals | null, output: string): SwarmErro
   )
 }
 
-function asResponse(error: unknown): EngineResponse {
+function toErrorResponse(error: unknown): EngineResponse {
   return { status: httpStatus(error), headers: {}, body: Buffer.from(errorText(error)) }
 }

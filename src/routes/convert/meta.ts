@@ -27,6 +27,6 @@ export function omitEmpty<T extends object>(fields: T): Partial<T> {
 }
 
 /** Strips the braces from an encoded JSON object, so that its fields can be spliced into another object. */
-export function withoutBraces(json: string): string {
+export function stripBraces(json: string): string {
   return json.slice(1, -1)
 }

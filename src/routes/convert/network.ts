@@ -23,7 +23,7 @@ export interface NetworkInspect {
 /** Converts a cluster network to the JSON that engines use for their own networks. Shape: moby api/types/network. */
 export const toNetworkInspect = memoize((network: Network): NetworkInspect => {
   const { spec, driverState } = network
-  const { Driver = '', Options, Config = [] } = currentIpam(network)
+  const { Driver = '', Options, Config = [] } = getCurrentIpam(network)
   return {
     Name: spec.Name,
     Id: network.id,
@@ -75,7 +75,7 @@ export const encodeAttachedNetwork = memoize((network: Network) => {
       Scope: 'swarm',
     },
     DriverState: omitEmpty({ Name: driverState?.name, Options: driverState?.options }),
-    IPAMOptions: ipam && toIpamOptions(currentIpam(network)),
+    IPAMOptions: ipam && toIpamOptions(getCurrentIpam(network)),
   })
 })
 
@@ -85,7 +85,7 @@ function toIpamOptions({ Driver: Name, Options, Config = [] }: IPAM) {
 }
 
 /** Combines the subnets that the allocator assigned with the IPAM settings that exist only in the spec. */
-function currentIpam({ spec: { IPAM: requested = {} }, ipam }: Network): IPAM {
+function getCurrentIpam({ spec: { IPAM: requested = {} }, ipam }: Network): IPAM {
   // Either the allocator has not processed the network yet, or each node allocates it locally.
   if (ipam === undefined) return requested
   const auxiliary = new Map(

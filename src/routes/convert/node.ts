@@ -5,18 +5,18 @@ import type { ManagerStatus } from '../backend.js'
 import { stringifyExact } from './json.js'
 import { head, omitEmpty } from './meta.js'
 
-const encodeWorker = memoize((node: Node) => Buffer.from(`${withoutManager(node)}}`))
+const encodeWorker = memoize((node: Node) => Buffer.from(`${encodeOpenNode(node)}}`))
 
 /** Encodes a node as Docker's JSON. Shape: moby api/types/swarm/node.go. */
 export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buffer {
   if (manager === undefined) return encodeWorker(node)
   // The manager status is not cached, because it changes independently of the node object. Managers are few.
   const status = omitEmpty({ Leader: manager.leader, Reachability: manager.reachability, Addr: manager.addr })
-  return Buffer.from(`${withoutManager(node)},"ManagerStatus":${stringifyExact(status)}}`)
+  return Buffer.from(`${encodeOpenNode(node)},"ManagerStatus":${stringifyExact(status)}}`)
 }
 
 /** Returns a node's cached JSON, without the closing brace so that the caller can append `ManagerStatus`. */
-const withoutManager = memoize((node: Node) => {
+const encodeOpenNode = memoize((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({
     ...head(node),

@@ -6,7 +6,7 @@ import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
 import { toPorts } from './service.js'
 import { stringifyExact } from './json.js'
-import { head, omitEmpty, versionObject, withoutBraces } from './meta.js'
+import { head, omitEmpty, versionObject, stripBraces } from './meta.js'
 import { encodeAttachedNetwork } from './network.js'
 
 /** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
@@ -40,13 +40,13 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
   }
   // The spec and the networks are cached as text, so join the pieces as text, in Docker's order.
   const pieces = [
-    withoutBraces(stringifyExact(start)),
+    stripBraces(stringifyExact(start)),
     `"Spec":${encodeTaskSpec(task.spec)}`,
-    withoutBraces(stringifyExact(middle)),
+    stripBraces(stringifyExact(middle)),
   ]
   const attachments = task.networks.map((attachment, index) => encodeAttachment(attachment, networks[index]))
   if (attachments.length > 0) pieces.push(`"NetworksAttachments":[${attachments.join(',')}]`)
-  pieces.push(withoutBraces(stringifyExact(end)))
+  pieces.push(stripBraces(stringifyExact(end)))
   return `{${pieces.join(',')}}`
 }
 
@@ -67,7 +67,7 @@ const encodeTaskSpec = memoize((spec: TaskSpec) => {
  */
 const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
-function shownStatus(task: Task): Task['status'] {
+function getShownStatus(task: Task): Task['status'] {
   // Docker has no state for a task whose container is stopped, but can start again. READY comes closest.
   if (task.status.isStopped) return { ...task.status, state: TaskState.Ready, message: 'stopped' }
   if (!awaitsPorts(task)) return task.status
@@ -76,7 +76,7 @@ function shownStatus(task: Task): Task['status'] {
 
 function toTaskStatus(task: Task): object {
   const { nodeId, rollout } = task
-  const status = shownStatus(task)
+  const status = getShownStatus(task)
   const endedOnNode = nodeId !== undefined && status.state > TaskState.Running
   const container = status.container ?? (endedOnNode ? noContainer : undefined)
   return {

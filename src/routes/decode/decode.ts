@@ -60,7 +60,7 @@ class Decoder {
   #struct(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined, previous: unknown): unknown {
     if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, path)
     const found: Record<string, unknown> = Object.assign(Object.create(null), previous)
-    const fields = fieldsOf(schema)
+    const fields = indexFields(schema)
     for (const [givenName, fieldValue] of value.fields) {
       const name = fields.names.get(givenName) ?? fields.names.get(givenName.toLowerCase())
       const field = name === undefined ? undefined : schema.properties?.[name]
@@ -135,7 +135,7 @@ interface Fields {
   readonly inOrder: readonly string[]
 }
 
-const fieldsOf = memoize((schema: SchemaNode): Fields => {
+const indexFields = memoize((schema: SchemaNode): Fields => {
   const inOrder = Object.keys(schema.properties ?? {})
   const names = new Map([
     ...inOrder.map((name) => [name.toLowerCase(), name] as const),

@@ -52,7 +52,7 @@ const taskNetworksOnlySince = '1.44'
 /** Removes the fields of a service spec that the given API version does not support. */
 export function gateServiceSpec(spec: ServiceSpec, version: string): ServiceSpec {
   const gated = applyGates(spec, version, serviceGates)
-  return isOlderThan(version, taskNetworksOnlySince) ? gated : without(gated, ['Networks'])
+  return isOlderThan(version, taskNetworksOnlySince) ? gated : omitField(gated, ['Networks'])
 }
 
 /** Removes the fields of a `POST /swarm/init` body that the given API version does not support. */
@@ -72,13 +72,13 @@ function applyGates<T extends object>(value: T, version: string, gates: readonly
   let result = value
   for (const { since, fields } of gates) {
     if (!isOlderThan(version, since)) continue
-    for (const field of fields) result = without(result, field.split('.'))
+    for (const field of fields) result = omitField(result, field.split('.'))
   }
   return result
 }
 
 /** Returns a copy of `value` without the field at the given path, or `value` itself if the field is absent. */
-function without<T extends object>(value: T, [step = '', ...rest]: readonly string[]): T {
+function omitField<T extends object>(value: T, [step = '', ...rest]: readonly string[]): T {
   const isList = step.endsWith('[]')
   const name = isList ? step.slice(0, -2) : step
   const field = (value as Readonly<Record<string, unknown>>)[name]
@@ -88,7 +88,7 @@ function without<T extends object>(value: T, [step = '', ...rest]: readonly stri
     return left as T
   }
   const inner = isList
-    ? (field as readonly object[]).map((item) => without(item, rest))
-    : without(field as object, rest)
+    ? (field as readonly object[]).map((item) => omitField(item, rest))
+    : omitField(field as object, rest)
   return { ...value, [name]: inner }
 }

@@ -14,23 +14,26 @@ const NoMembers = Type.Object({})
  * Returns the hook that decodes an operation's requests, or undefined if they have nothing to decode. Docker's routes
  * decode as Go does, and Skep's own strictly.
  */
-export function requestDecoder(operation: Operation): Hook | undefined {
+export function createRequestDecoder(operation: Operation): Hook | undefined {
   const { route, body } = operation
   if (isOwnPath(splitRoute(route)[1])) {
     return (request, _reply, done) => {
       request.query = decodeQuery(operation, request.url)
-      request.body = ownBody(operation, request)
+      request.body = decodeOwnBody(operation, request)
       done()
     }
   }
   if (body === undefined) return undefined
   return (request, _reply, done) => {
-    request.body = decodeBody(body, jsonBytes(request))
+    request.body = decodeBody(body, takeJsonBytes(request))
     done()
   }
 }
 
-function ownBody({ body: schema, takesArchive, isBodyRaw }: Operation, request: FastifyRequest): unknown {
+function decodeOwnBody(
+  { body: schema, takesArchive, isBodyRaw }: Operation,
+  request: FastifyRequest,
+): unknown {
   const { body } = request
   if (takesArchive) {
     if (body === undefined || Buffer.isBuffer(body))
@@ -41,7 +44,7 @@ function ownBody({ body: schema, takesArchive, isBodyRaw }: Operation, request: 
     if (schema !== undefined) throw invalidInput({ field: '' }, 'missing', 'is missing: send a JSON object')
     return undefined
   }
-  const bytes = jsonBytes(request)
+  const bytes = takeJsonBytes(request)
   // A route without a body must not ignore `{"dryRun":true}`. Some clients send it `{}` or `null`.
   if (schema === undefined)
     return decodeBody(NoMembers, bytes, (none, value) => value === null || decodeStrictly(none, value))
@@ -49,7 +52,7 @@ function ownBody({ body: schema, takesArchive, isBodyRaw }: Operation, request: 
 }
 
 /** Returns the body, and keeps it as `rawBody`. @throws {SwarmError} InvalidArgument unless its media type is JSON. */
-function jsonBytes(request: FastifyRequest): Buffer | undefined {
+function takeJsonBytes(request: FastifyRequest): Buffer | undefined {
   request.rawBody = Buffer.isBuffer(request.body) ? request.body : undefined
   checkContentType(request.headers['content-type'] ?? '', (request.rawBody?.length ?? 0) > 0)
   return request.rawBody

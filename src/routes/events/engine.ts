@@ -30,7 +30,7 @@ export async function toEngineQuery(
  * Calls `onLine` for each of the engine's events, until the stream ends or `signal` aborts.
  * @throws {SwarmError} Unavailable if the engine is unreachable; a `DaemonError` if it rejects the request.
  */
-export async function engineEvents(
+export async function followEngineEvents(
   engine: HostEngine,
   query: Query,
   signal: AbortSignal,

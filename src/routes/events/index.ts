@@ -14,7 +14,7 @@ import { Filters } from '../../model/filters.js'
 import { timestampNs, type Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { systemOperations } from '../schema/system.js'
-import { containerEventRewriter, engineEvents, networkEventRewriter, toEngineQuery } from './engine.js'
+import { containerEventRewriter, followEngineEvents, networkEventRewriter, toEngineQuery } from './engine.js'
 import { serve, type RequestOf } from '../serve.js'
 
 const engineEndMs = 2000
@@ -44,7 +44,7 @@ async function streamEvents(
   const range = parseRange(query)
   const engineQuery =
     restriction === undefined ? await toEngineQuery(env, backend.engine, query, filters) : query
-  const format = eventFormat(request.apiVersion, request.headers.accept)
+  const format = chooseEventFormat(request.apiVersion, request.headers.accept)
   const queue = new EventQueue(() => {
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
   })
@@ -84,14 +84,14 @@ async function streamEvents(
   const followEngine = () => {
     const rewriteNetwork = networkEventRewriter(env, backend.engine)
     const rewriteName = containerEventRewriter(names, filters)
-    return engineEvents(backend.engine, engineQuery, signal, async (line) => {
+    return followEngineEvents(backend.engine, engineQuery, signal, async (line) => {
       const wanted = rewriteName(await rewriteNetwork(line))
       if (wanted !== undefined) queue.push(wanted)
     })
   }
   const engineDone = restriction === undefined ? followEngine().catch(onEngineEnd) : Promise.resolve()
   const end = () => queue.close()
-  const cancelTimer = range.until === undefined ? undefined : atTime(range.until)
+  const cancelTimer = range.until === undefined ? undefined : scheduleEnd(range.until)
   if (stream.signal.aborted) end()
   else stream.signal.addEventListener('abort', end, { once: true })
 
@@ -113,7 +113,7 @@ async function streamEvents(
   return reply
 
   /** Ends the stream at `until`. Waits for the engine's last events, with a timeout in case the engine hangs. */
-  function atTime(untilNs: bigint): () => void {
+  function scheduleEnd(untilNs: bigint): () => void {
     const delayMs = Math.max(0, Number(untilNs / 1_000_000n) - env.nowMs())
     return env.after(delayMs, () => void inTime(env, engineEndMs, engineDone).then(end))
   }
@@ -137,19 +137,19 @@ const recordSeparator = '\u001e'
 const byAccept = ['application/jsonl', 'application/x-ndjson', 'application/json-seq'] as const
 
 /** Returns the media type that a client's API version and `Accept` header require, and the encoder of an event's JSON. */
-function eventFormat(apiVersion: string, accept = '') {
+function chooseEventFormat(apiVersion: string, accept = '') {
   if (isOlderThan(apiVersion, currentFormSince))
     return { contentType: 'application/json', encode: (json: string) => `${json}\n` }
   const accepted = accept.split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
   const contentType = byAccept.find((type) => accepted.includes(type)) ?? 'application/jsonl'
   const start = contentType === 'application/json-seq' ? recordSeparator : ''
-  return { contentType, encode: (json: string) => `${start}${withoutLegacyFields(json)}\n` }
+  return { contentType, encode: (json: string) => `${start}${stripLegacyFields(json)}\n` }
 }
 
 const legacyFields = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
 
 /** Edits the JSON as text, because parsing it would round the nanosecond timestamp. */
-function withoutLegacyFields(line: string): string {
+function stripLegacyFields(line: string): string {
   return line.replace(legacyFields, '{')
 }
 

@@ -85,7 +85,7 @@ export function readBody(
 }
 
 /** Returns a copy of a request whose body was consumed, so that the body can be read again, or replaced. */
-export function withBody(request: IncomingMessage, body: Buffer): IncomingMessage {
+export function copyWithBody(request: IncomingMessage, body: Buffer): IncomingMessage {
   const again = new IncomingMessage(request.socket)
   again.complete = true
   again.method = request.method

@@ -8,7 +8,7 @@ import { isOwnPath } from '../schema/route-name.js'
 import { inApiWords } from '../../model/problems/remedies.js'
 
 /** The HTTP status for each error code. All other codes map to 500. Source: moby daemon/server/httpstatus. */
-const statusOf: Partial<Record<ErrorCode, number>> = {
+const statusByCode: Partial<Record<ErrorCode, number>> = {
   InvalidArgument: 400,
   FailedPrecondition: 400,
   OutOfRange: 400,
@@ -34,7 +34,7 @@ export function httpStatus(error: unknown): number {
   // Fastify's errors carry their own status. So do ours if no error code maps to the status, as for 413.
   const status = error instanceof Error ? (error as { statusCode?: unknown }).statusCode : undefined
   if (typeof status === 'number' && status >= 400) return status
-  if (error instanceof SwarmError) return statusOf[error.code] ?? internalError
+  if (error instanceof SwarmError) return statusByCode[error.code] ?? internalError
   return internalError
 }
 
@@ -66,7 +66,7 @@ export function sendError(env: Env, thrown: unknown, request: FastifyRequest, re
     return
   }
   // The errors of Docker's routes are exactly Docker's.
-  const body = isOwnPath(request.url) ? ownRefusal(error, text) : { message: text }
+  const body = isOwnPath(request.url) ? buildOwnErrorBody(error, text) : { message: text }
   // Do not append a charset. Clients compare the header with `application/json` exactly before they parse the error.
   reply.raw.setHeader('Content-Type', 'application/json')
   reply.send(Buffer.from(`${JSON.stringify(body)}\n`))
@@ -76,7 +76,7 @@ function lacksLeader(error: unknown): error is SwarmError {
   return hasReason(error, 'no-leader') || hasReason(error, 'lost-leadership')
 }
 
-function ownRefusal(error: unknown, text: string): Pick<SwarmError, 'message' | 'code' | 'details'> {
+function buildOwnErrorBody(error: unknown, text: string): Pick<SwarmError, 'message' | 'code' | 'details'> {
   if (!(error instanceof SwarmError)) {
     const code = httpStatus(error) < internalError ? 'InvalidArgument' : 'Internal'
     return { message: text, code, details: {} }

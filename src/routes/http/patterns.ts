@@ -19,7 +19,7 @@ export function matchPatterns(
     return new Set(texts.filter((text) => expressions.some((expression) => expression.test(text))))
   }
   const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
-  const matching = isSimple ? match() : inLimitedTime(match)
+  const matching = isSimple ? match() : runWithCpuLimit(match)
   if (matching !== undefined) return (text) => matching.has(text)
   throw badRequest(
     `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
@@ -30,7 +30,7 @@ export function matchPatterns(
  * Runs `match`, and returns undefined if it exceeds its CPU time. V8's timeout measures wall time, which a busy host
  * can use up, so this retries until the CPU time is really spent.
  */
-function inLimitedTime<T>(match: () => T): T | undefined {
+function runWithCpuLimit<T>(match: () => T): T | undefined {
   const start = process.cpuUsage()
   while (process.cpuUsage(start).user / 1000 < patternTimeoutMs / 2) {
     try {

@@ -86,14 +86,14 @@ export function sendList<T>(
   encode: (object: T) => Buffer,
   frame = brackets,
 ): FastifyReply {
-  const first = slice(objects, 0, encode, frame)
+  const first = encodeSlice(objects, 0, encode, frame)
   if (first.end === objects.length) return sendEncoded(reply, Buffer.concat(first.parts))
   async function* slices() {
     let current = first
     yield Buffer.concat(current.parts)
     while (current.end < objects.length) {
       await nextTurn()
-      current = slice(objects, current.end, encode, frame)
+      current = encodeSlice(objects, current.end, encode, frame)
       yield Buffer.concat(current.parts)
     }
   }
@@ -103,12 +103,12 @@ export function sendList<T>(
 
 /** Encodes a JSON array into one buffer, for a response that is cached. Yields to the event loop between slices. */
 export async function assembleList<T>(objects: readonly T[], encode: (object: T) => Buffer): Promise<Buffer> {
-  let last = slice(objects, 0, encode)
+  let last = encodeSlice(objects, 0, encode)
   if (last.end === objects.length) return Buffer.concat(last.parts)
   const slices = [last]
   while (last.end < objects.length) {
     await nextTurn()
-    last = slice(objects, last.end, encode)
+    last = encodeSlice(objects, last.end, encode)
     slices.push(last)
   }
   const list = Buffer.allocUnsafeSlow(slices.reduce((sum, { bytes }) => sum + bytes, 0))
@@ -121,7 +121,7 @@ export async function assembleList<T>(objects: readonly T[], encode: (object: T)
 }
 
 /** Encodes the slice from `start` to the returned `end`. The first and last slices include the array's brackets. */
-function slice<T>(
+function encodeSlice<T>(
   objects: readonly T[],
   start: number,
   encode: (object: T) => Buffer,

@@ -9,7 +9,7 @@ import { SwarmError } from '../../model/errors.js'
 const hungUp = new SwarmError('Aborted', 'the client hung up')
 
 /** Returns a signal that aborts when the client's connection or response closes. */
-export const closingOf = memoize((client: Writable): AbortSignal => {
+export const getCloseSignal = memoize((client: Writable): AbortSignal => {
   const closed = new AbortController()
   if (client.destroyed) closed.abort(hungUp)
   else client.once('close', () => closed.abort(hungUp))
@@ -17,13 +17,13 @@ export const closingOf = memoize((client: Writable): AbortSignal => {
 })
 
 /**
- * Like `closingOf`, for long work that sends nothing. It also aborts on a half-close, because that is how a disconnect
+ * Like `getCloseSignal`, for long work that sends nothing. It also aborts on a half-close, because that is how a disconnect
  * looks until the server next writes.
  */
 export function createDisconnectSignal({ response }: Pick<FastifyRequest, 'response'>): AbortSignal {
   const left = new AbortController()
   onHalfClose(response, () => left.abort(hungUp))
-  return anySignal([left.signal, closingOf(response)]).signal
+  return anySignal([left.signal, getCloseSignal(response)]).signal
 }
 
 /** A streaming response. It sends the headers immediately, and applies backpressure if the client is slow. */

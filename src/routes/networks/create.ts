@@ -12,7 +12,7 @@ import { gateNetworkSpec } from '../decode/gates.js'
 import { sendJson } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
-import { viewIfManager } from '../access/request-access.js'
+import { readViewIfManager } from '../access/request-access.js'
 import type { FoundNetwork, LocalNetwork } from '../find-network.js'
 import { localNetworks } from '../local-networks.js'
 import { reachWarning } from './reach.js'
@@ -33,8 +33,8 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
       const { id } = await control.createNetwork({ spec })
       return sendJson(reply, { Id: id, Warning: '' })
     }
-    const view = await viewIfManager(access)
-    const taken = takenNames(await localNetworks(env, engine), view)
+    const view = await readViewIfManager(access)
+    const taken = listTakenNames(await localNetworks(env, engine), view)
     checkNameIsFree(taken.swarm, spec.Name)
     if (!belongsToSwarm(spec)) return createLocally(reply, rawBody, spec.Driver)
     checkMayCreate(swarm, spec)
@@ -72,7 +72,7 @@ function belongsToSwarm({ Driver: driver, Scope: scope }: NetworkSpec): boolean 
 }
 
 /** Returns the network names in use in the swarm and on the engine. A worker knows only its engine's networks. */
-export function takenNames(
+export function listTakenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): Readonly<Record<FoundNetwork['owner'], readonly string[]>> {

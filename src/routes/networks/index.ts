@@ -13,7 +13,7 @@ import { Filters } from '../../model/filters.js'
 import { strictBoolean, type Query } from '../http/query.js'
 import type { ResponseOf } from '../schema/infer.js'
 import { networkOperations as operations, type networkOperations } from '../schema/networks.js'
-import { viewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
+import { readViewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
 import { connectRoutes } from './connect.js'
 import { createRoute } from './create.js'
 import { findNetworkToInspect, findNetworkToRemove, mergeNetworks, visibleNetworks } from '../find-network.js'
@@ -41,7 +41,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
       const dangling = wantsDangling(filters)
       const local = await listLocal(access, filters.toQuery(['dangling']))
       // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-      const networks = mergeNetworks(local, await viewIfManager(access))
+      const networks = mergeNetworks(local, await readViewIfManager(access))
         .filter(({ engineId }) => engineId !== undefined || dangling !== false)
         .map(({ network }) => network)
       return sendUnchecked(reply, selectNetworks(networks, filters).map(toSummary))
@@ -52,7 +52,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     const { params, query, apiVersion } = request
     const verbose = strictBoolean(query, 'verbose')
     const local = await listLocal(request.access)
-    const view = await viewIfManager(request.access)
+    const view = await readViewIfManager(request.access)
     const { network, owner, engineId } = findNetworkToInspect(local, view, params.id, query.scope ?? '')
     const fromEngine = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
     if (owner === 'engine') return sendUnchecked(reply, fromEngine ?? network)
@@ -78,7 +78,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
 
   serve(app, operations.remove, async ({ access, params }, reply) => {
     const local = await listLocal(access)
-    const { network, owner } = findNetworkToRemove(local, await viewIfManager(access), params.id)
+    const { network, owner } = findNetworkToRemove(local, await readViewIfManager(access), params.id)
     if (owner === 'engine') {
       const path = `/networks/${encodeURIComponent(network.Id)}`
       return relay(reply, await engine.call({ method: 'DELETE', path }))

@@ -24,8 +24,8 @@ import type { RequestAccess } from '../access/request-access.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
 import { parseBody, relay, takeOver } from '../http/engine.js'
-import { closingOf } from '../http/stream.js'
-import { confinedExecBody, RemoteExecs, type RemoteExec } from './remote-execs.js'
+import { getCloseSignal } from '../http/stream.js'
+import { checkDeployerExec, RemoteExecs, type RemoteExec } from './remote-execs.js'
 import { locate, type TaskContainer } from '../task-container.js'
 
 /** A request for a container on another node. */
@@ -161,7 +161,7 @@ export class RemoteContainers {
     apiVersion: string,
   ): Promise<void> {
     try {
-      const signal = closingOf(socket)
+      const signal = getCloseSignal(socket)
       closeWhenGone(this.#env, request)
       const { body, rest } = await bodyOfUpgrade(request, socket, head)
       // The call destroys its input when it ends, while the socket may still have output to send.
@@ -184,7 +184,7 @@ export class RemoteContainers {
     await call.access.check(() => this.mustBeAllowed(call))
     if (isFollowed(call.verb)) onHalfClose(raw, () => raw.destroy())
     else if (isProcess(call.verb)) closeWhenGone(this.#env, request.raw)
-    const { signal } = anySignal([closingOf(raw), ...deadline])
+    const { signal } = anySignal([getCloseSignal(raw), ...deadline])
     const { values } = call.access.bodyBound ?? {}
     const body =
       request.method === 'POST' ? await readBody(this.#env, request.raw, maxRequestBytes, values) : ''
@@ -203,7 +203,7 @@ export class RemoteContainers {
     if (restriction === undefined) return json
     const confined = await access.check(() => {
       restriction.mustAllowExec(container.task)
-      return confinedExecBody(caller.name, parseJsonInput(json))
+      return checkDeployerExec(caller.name, parseJsonInput(json))
     })
     const manager = await this.#swarm.manager()
     await manager.access.note(caller, { action: 'exec', ...attempt, result: 'ok' })

@@ -52,7 +52,7 @@ const harmlessExecOptions = new Set(
  * differently.
  * @throws {SwarmError} PermissionDenied; InvalidArgument.
  */
-export function confinedExecBody(user: string, body: unknown): string {
+export function checkDeployerExec(user: string, body: unknown): string {
   if (typeof body !== 'object' || body === null) throw badRequest('invalid JSON: want an object')
   const options = Object.entries(body).filter(([, value]) => value !== false && value !== null)
   const [name] = options.find(([key]) => !harmlessExecOptions.has(key.toLowerCase())) ?? []

@@ -75,12 +75,12 @@ function itemText(path: string, item: unknown): string {
   switch (path.split('.').at(-1) ?? '') {
     case 'Ports':
       return (
-        joined(text('PublishedPort'), text('TargetPort')) +
+        joinWithColons(text('PublishedPort'), text('TargetPort')) +
         unless('Protocol', 'tcp', '/') +
         unless('PublishMode', 'ingress', ' in mode ')
       )
     case 'Mounts':
-      return joined(
+      return joinWithColons(
         isKeptVolume(text('Source')) ? '' : text('Source'),
         text('Target'),
         fields['ReadOnly'] ? 'ro' : '',
@@ -118,7 +118,7 @@ function itemText(path: string, item: unknown): string {
   }
 }
 
-const joined = (...parts: readonly string[]) => parts.filter(Boolean).join(':')
+const joinWithColons = (...parts: readonly string[]) => parts.filter(Boolean).join(':')
 
 /** Whether `skep deploy` has made up this name for an anonymous volume. The user knows only its path in the container. */
 function isKeptVolume(source: string): boolean {

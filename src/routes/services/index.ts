@@ -35,7 +35,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
     const { view } = await access.manager()
     const service = findService(view, params.id)
     if (!insertDefaults) return sendObject(reply, service, encodeService)
-    return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, withDefaults(spec)))
+    return sendObject(reply, service, ({ spec }) => encodeServiceWithSpec(service, fillInDefaults(spec)))
   })
 
   serve(app, operations.create, async (request, reply) => {
@@ -105,7 +105,7 @@ function rollbackOption({ rollback: value = '' }: Query): 'none' | 'previous' {
 }
 
 /** Returns the spec with Docker's defaults for unset fields. Source: moby/swarmkit api/defaults/service.go. */
-function withDefaults(spec: ServiceSpec): ServiceSpec {
+function fillInDefaults(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   return {
     ...spec,
@@ -118,11 +118,11 @@ function withDefaults(spec: ServiceSpec): ServiceSpec {
       RestartPolicy: { Condition: 'any', Delay: 5 * second, MaxAttempts: 0, ...task.RestartPolicy },
       Placement: task.Placement ?? {},
     },
-    UpdateConfig: updateWithDefaults(spec.UpdateConfig),
-    RollbackConfig: updateWithDefaults(spec.RollbackConfig),
+    UpdateConfig: fillInUpdateDefaults(spec.UpdateConfig),
+    RollbackConfig: fillInUpdateDefaults(spec.RollbackConfig),
   }
 }
 
-function updateWithDefaults(config: UpdateConfig | undefined): UpdateConfig {
+function fillInUpdateDefaults(config: UpdateConfig | undefined): UpdateConfig {
   return config === undefined ? updateDefaults : { Monitor: 5 * second, ...config }
 }

@@ -91,15 +91,15 @@ function writeHeader(buffer: Buffer, at: number, stream: number, length: number)
 }
 
 function formatDetails({ attrs, nodeId, serviceId, taskId }: LogSource): string {
-  const all: Readonly<Record<string, string>> = {
+  const details: Readonly<Record<string, string>> = {
     ...attrs,
     'com.docker.swarm.node.id': nodeId,
     'com.docker.swarm.service.id': serviceId,
     'com.docker.swarm.task.id': taskId,
   }
-  return Object.keys(all)
+  return Object.keys(details)
     .sort()
-    .map((name) => `${queryEscape(name)}=${queryEscape(all[name] ?? '')}`)
+    .map((name) => `${queryEscape(name)}=${queryEscape(details[name] ?? '')}`)
     .join(',')
 }
 

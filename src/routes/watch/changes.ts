@@ -60,7 +60,7 @@ export async function* changeLines(
   /** The latest unsent change of each object, in version order. */
   const pending = new Map<string, Changed>()
   const change = new Condition()
-  const concerns = isRestricted ? visibleChanges(manager.view) : () => true
+  const concerns = isRestricted ? createVisibilityFilter(manager.view) : () => true
   const note = (changed: Changed) => {
     if (!concerns(changed)) return
     const key = `${changed.table}/${changed.id}`
@@ -104,7 +104,7 @@ const readStack = (manager: ManagerReader, name: string) =>
   hasStack(manager.view, name) ? summariseStack(manager, name) : undefined
 
 /** Returns a test that passes the changes of objects that are in the view, or were until this change. */
-function visibleChanges(view: View): (changed: Changed) => boolean {
+function createVisibilityFilter(view: View): (changed: Changed) => boolean {
   const tables = Object.keys(kinds) as WatchedTable[]
   const listIds = (table: WatchedTable) => {
     if (table === 'stacks') return stackNames(view)
