@@ -20,7 +20,7 @@ import { lifecycleOperations, type StackVolume } from './schema/lifecycle.js'
 import type { StackChange } from '../manager/control/interface.js'
 import { serve } from './serve.js'
 
-/** A URL has room for the hashes of this many volumes. */
+/** The hashes of this many volumes fit into a URL. */
 const maxVolumesInBasis = 1000
 
 /** The precondition of a removal. Its text is these hashes, joined by dots. */
@@ -36,7 +36,7 @@ interface VolumeQuery {
   readonly skipSizes: boolean
 }
 
-/** Removes a stack, and then its volumes. A repeat finds the volumes that are left, because the nodes list them. */
+/** Removes a stack, and then its volumes. A repeated request finds the remaining volumes, because it asks the nodes. */
 export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): void {
   serve(app, lifecycleOperations.planRemoval, async ({ access, params: { id: stack }, query }, reply) => {
     const { volumes: withVolumes, keepVolumes } = query
@@ -52,8 +52,9 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
     const volumes = listed.volumes.map((volume): StackVolume =>
       withVolumes ? volume : { ...volume, action: 'leave' },
     )
+    const volumeHashes = volumes.filter(isToRemove).slice(0, maxVolumesInBasis).map(hashVolume)
     return sendJson(reply, {
-      basis: [basis, ...volumes.filter(isToRemove).slice(0, maxVolumesInBasis).map(hashVolume)].join('.'),
+      basis: [basis, ...volumeHashes].join('.'),
       changes: changes.map(describeChange),
       // `volumes` says what happens to the data.
       effects: effects.map((effect) => ({ ...effect, keptData: [] })),
@@ -73,7 +74,8 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       withVolumes ? findVolumes(access, owner, { keepVolumes, skipSizes }) : { volumes: [], warnings: [] }
 
     const { result, earlier } = await writeOnce(request, async ({ control }) => {
-      // The write stores the key, so it must not happen for a request that ends with 404.
+      // The write stores the idempotency key. So check first whether the request ends with 404, which must not use it
+      // up.
       const mayBeMissing = access.key !== undefined && view.services.countBy('stack', stack) === 0
       if (mayBeMissing || (withVolumes && basis !== undefined)) {
         const preview = await control.removeStack({ name: stack, dryRun: true, withVolumes })
@@ -132,7 +134,7 @@ async function awaitTasks(
 ) {
   const { outcome } = await awaitOutcome(
     context,
-    // Without `wait`, the client prefers the status of a late error.
+    // Send heartbeats only with `wait`, because they rule out an error status later.
     { access, socket, response: query.wait ? response : undefined, query: { ...query, wait: true } },
     ({ view }) => {
       mustBeRemoved(view, stack)
@@ -158,18 +160,21 @@ async function findVolumes(
   const fates = new Map(
     listed.volumes.map((volume) => [volume, decideVolumeAction(wholeView, owner, volume)]),
   )
-  const own = listed.volumes.filter((volume) => fates.get(volume))
-  // Only its name ties such a volume to the stack, which is too little to delete it.
-  const setAside = { action: 'leave', note: 'it has the files from before a restore or a move' } as const
-  const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
+  const stackVolumes = listed.volumes.filter((volume) => fates.get(volume))
+  const volumes: StackVolume[] = []
+  for (const volume of listed.volumes) {
     const { name, nodeId, hostname, lastBackupAt, hasBackupFailed } = volume
-    const fate = fates.get(volume) ?? (own.some((volume) => isSetAsideFrom(volume.name, name)) && setAside)
-    return fate ? { name, nodeId, hostname, ...fieldGroup({ lastBackupAt, hasBackupFailed }), ...fate } : []
-  })
-  const applyKeepVolumes = (volume: StackVolume): StackVolume =>
-    isToRemove(volume) && keepVolumes.includes(volume.name)
-      ? { ...volume, action: 'leave', note: 'the request keeps it' }
-      : volume
+    let fate = fates.get(volume)
+    // List a volume that a restore or a move has set aside. Only its name ties it to the stack, so never delete it.
+    if (fate === undefined && stackVolumes.some((original) => isSetAsideFrom(original.name, name)))
+      fate = { action: 'leave', note: 'it has the files from before a restore or a move' }
+    if (fate === undefined) continue
+    volumes.push({ name, nodeId, hostname, ...fieldGroup({ lastBackupAt, hasBackupFailed }), ...fate })
+  }
+  const applyKeepVolumes = (volume: StackVolume): StackVolume => {
+    if (!isToRemove(volume) || !keepVolumes.includes(volume.name)) return volume
+    return { ...volume, action: 'leave', note: 'the request keeps it' }
+  }
   const measured = skipSizes ? volumes : await addSizes(access, wholeView, volumes)
   return { volumes: measured.map(applyKeepVolumes), warnings: listed.warnings }
 }

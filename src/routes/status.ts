@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
-import { groupBy } from '../env/group-by.js'
+import { getOrInsert } from '../env/maps.js'
 import { findService } from '../manager/control/lookup.js'
 import { judgeService } from '../manager/deployments/service-verdict.js'
 import { findFirstFailure } from '../manager/orchestrator/restart-policy.js'
@@ -8,7 +8,7 @@ import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { clusterVersion, type VersionView } from '../model/cluster/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
-import type { NodeState, Service } from '../model/objects.js'
+import type { Build, NodeState, Service } from '../model/objects.js'
 import { dataTargets } from '../model/volumes/service-data.js'
 import type { SiteState } from '../model/services/sites.js'
 import { getStackName } from '../model/stacks/stack.js'
@@ -52,23 +52,26 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const facts = problemFacts(env, manager, hasLeader)
     const services = selectServices(view, name)
     const { findProblems, getConfirmedPhase } = await loadProblems()
-    const found = findProblems(facts, name === '' ? undefined : getScope(view, name, services))
+    let problems = findProblems(facts, name === '' ? undefined : getScope(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
-    const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
-    const problems = { ...found, warnings: [...ofPort, ...found.warnings] }
+    if (portProblem !== undefined)
+      problems = { ...problems, warnings: [{ text: portProblem, services: [] }, ...problems.warnings] }
     const states = describeServices(env, facts, services, name !== '')
     const managers = countManagers(manager)
     const downNodes = listNodes(view, 'down')
     const disconnectedNodes = listNodes(view, 'disconnected')
+
+    const summary = [
+      ...problemCounts(problems),
+      summarise(states, problems.open, { hasLeader, downNodes, disconnectedNodes }),
+    ]
+    // Only a leader knows which managers respond.
+    if (hasLeader && view.nodes.list().length > 1) summary.push(managersText(managers))
+    summary.push(...mixedVersionsText(versions))
+
     return sendJson(reply, {
       converged: problems.open.length === 0,
-      summary: [
-        ...problemCounts(problems),
-        summarise(states, problems.open, { hasLeader, downNodes, disconnectedNodes }),
-        // Only a leader knows which managers respond.
-        ...(hasLeader && view.nodes.list().length > 1 ? [managersText(managers)] : []),
-        ...mixedVersionsText(versions),
-      ].join(' · '),
+      summary: summary.join(' · '),
       problems: problems.open,
       acknowledged: problems.acknowledged.map(({ acknowledgedAtMs, ...problem }) => ({
         ...problem,
@@ -108,7 +111,7 @@ export function describeServices(
   const { view, nowMs } = facts
   const describeFully = (service: Service) => {
     const state = serviceState(view, service, nowMs)
-    // Count the verdicts only if the request names a service or stack: it is too slow for a whole swarm.
+    // Compute the stage and outcome only if the request names a service or stack. It is too slow for a whole swarm.
     const progress = isNamed && {
       stage: findStage(view, service, nowMs),
       outcome: toOutcome(judgeService(view, service, nowMs).state),
@@ -168,11 +171,11 @@ export function getScope(view: View, name: string, services: readonly Service[])
 }
 
 function problemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
-  return [
-    ...(open.length === 0 ? [] : [counted(open.length, 'problem')]),
-    ...(acknowledged.length === 0 ? [] : [`${acknowledged.length} acknowledged`]),
-    ...(warnings.length === 0 ? [] : [counted(warnings.length, 'warning')]),
-  ]
+  const texts: string[] = []
+  if (open.length > 0) texts.push(counted(open.length, 'problem'))
+  if (acknowledged.length > 0) texts.push(`${acknowledged.length} acknowledged`)
+  if (warnings.length > 0) texts.push(counted(warnings.length, 'warning'))
+  return texts
 }
 
 /**
@@ -209,21 +212,21 @@ function identify(view: View, service: Service) {
 
 function describe(view: View, service: Service, state: ServiceState) {
   const { verdict } = service.updateStatus ?? {}
-  const [last] = isSettled(state) ? [] : revisionEntries(view, service)
+  const lastChange = isSettled(state) ? undefined : describeLastChange(view, service)
   return {
     ...identify(view, service),
     ...state,
     ...(hasHealthCheck({ spec: service.spec.TaskTemplate ?? {} }) && { hasHealthCheck: true }),
     ...(verdict !== undefined && { canary: verdict }),
-    ...(last !== undefined && {
-      lastChange: {
-        revision: last.number,
-        setAt: formatTime(last.setAtMs),
-        ...(last.cause !== undefined && { cause: last.cause }),
-        changes: last.changes,
-      },
-    }),
+    ...(lastChange !== undefined && { lastChange }),
   }
+}
+
+function describeLastChange(view: View, service: Service) {
+  const [last] = revisionEntries(view, service)
+  if (last === undefined) return undefined
+  const { number, setAtMs, cause, changes } = last
+  return { revision: number, setAt: formatTime(setAtMs), ...(cause !== undefined && { cause }), changes }
 }
 
 function describeFirstFailure(view: View, service: Service) {
@@ -285,17 +288,17 @@ function summarise(
   const healthy = states.filter(
     (state) => isSettled(state) && state.state !== 'stopped' && !troubled.has(state.serviceName),
   )
-  const others = serviceStateNames
-    .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))
-    .filter(({ name, count }) => count > 0 && (name === 'stopped' || !isSettled({ state: name })))
-    .reverse()
-  return [
-    ...(hasLeader ? [] : ['the swarm has no leader, and accepts no changes']),
-    states.length === 0 ? 'no services' : `${healthy.length} of ${states.length} services healthy`,
-    ...others.map(({ name, count }) => `${count} ${name}`),
-    ...nodeTexts(downNodes, 'down'),
-    ...nodeTexts(disconnectedNodes, 'disconnected'),
-  ].join(' · ')
+  const texts: string[] = []
+  if (!hasLeader) texts.push('the swarm has no leader, and accepts no changes')
+  texts.push(states.length === 0 ? 'no services' : `${healthy.length} of ${states.length} services healthy`)
+  // Count the services in each of the other states, the worst state first.
+  for (const name of serviceStateNames.toReversed()) {
+    if (name !== 'stopped' && isSettled({ state: name })) continue
+    const count = states.filter(({ state }) => state === name).length
+    if (count > 0) texts.push(`${count} ${name}`)
+  }
+  texts.push(...nodeTexts(downNodes, 'down'), ...nodeTexts(disconnectedNodes, 'disconnected'))
+  return texts.join(' · ')
 }
 
 function nodeTexts(nodes: SwarmState['downNodes'], state: NodeState): readonly string[] {
@@ -310,15 +313,16 @@ export type Versions = SwarmState['versions']
 
 /** Groups the nodes by their skepd build. Omits nodes that have never connected. */
 function nodeVersions(view: VersionView): Versions {
-  const nodes = view.nodes
-    .list()
-    .flatMap(({ id, build, description }) => (build ? { build, hostname: description?.Hostname ?? id } : []))
-  const builds = [...groupBy(nodes, ({ build }) => `${build.clusterVersion} ${build.release}`)]
-    .sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
-    .flatMap(([, group]) => {
-      const hostnames = group.map(({ hostname }) => hostname).sort()
-      return group[0] === undefined ? [] : { ...group[0].build, hostnames }
-    })
+  const groups = new Map<string, Build & { readonly hostnames: string[] }>()
+  for (const { id, build, description } of view.nodes.list()) {
+    if (build === undefined) continue
+    const key = `${build.clusterVersion} ${build.release}`
+    const group = getOrInsert(groups, key, () => ({ ...build, hostnames: [] }))
+    group.hostnames.push(description?.Hostname ?? id)
+  }
+  for (const { hostnames } of groups.values()) hostnames.sort()
+  const oldestFirst = [...groups].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }))
+  const builds = oldestFirst.map(([, group]) => group)
   return { clusterVersion: clusterVersion(view), builds }
 }
 

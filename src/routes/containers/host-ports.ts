@@ -31,32 +31,40 @@ const listAddresses = ({ hostAddr }: PortMapping): readonly string[] =>
   hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
 
 function withListedPorts(container: ListedContainer, ports: HostPorts): ListedContainer {
-  const own = listPorts(container.NetworkSettings, ports)
-  if (own.length === 0) return container
+  const mappings = listPorts(container.NetworkSettings, ports)
+  if (mappings.length === 0) return container
   const isPublished = ({ PrivatePort, Type }: { readonly PrivatePort: number; readonly Type: string }) =>
-    own.some(({ containerPort, protocol }) => containerPort === PrivatePort && protocol === Type)
-  const others = (container.Ports ?? []).filter((port) => port.PublicPort !== undefined || !isPublished(port))
-  const added = own.flatMap((port) =>
-    listAddresses(port).map((IP) => ({
-      IP,
-      PrivatePort: port.containerPort,
-      PublicPort: port.hostPort,
-      Type: port.protocol,
-    })),
-  )
-  return { ...container, Ports: [...others, ...added] }
+    mappings.some(({ containerPort, protocol }) => containerPort === PrivatePort && protocol === Type)
+  // The engine lists a port that Skep publishes as only exposed. Replace that entry.
+  const shown = (container.Ports ?? []).filter((port) => port.PublicPort !== undefined || !isPublished(port))
+  for (const mapping of mappings) {
+    for (const IP of listAddresses(mapping)) {
+      const entry = {
+        IP,
+        PrivatePort: mapping.containerPort,
+        PublicPort: mapping.hostPort,
+        Type: mapping.protocol,
+      }
+      shown.push(entry)
+    }
+  }
+  return { ...container, Ports: shown }
 }
 
 /** Adds ports to `NetworkSettings.Ports`. */
-export function withBindings(container: InspectedContainer, own: readonly PortMapping[]): InspectedContainer {
-  const { NetworkSettings: settings } = container
-  if (own.length === 0) return container
+export function withBindings(
+  container: InspectedContainer,
+  mappings: readonly PortMapping[],
+): InspectedContainer {
+  if (mappings.length === 0) return container
   const bindings = new Map<string, object[]>()
-  for (const port of own) {
-    const key = `${port.containerPort}/${port.protocol}`
-    const hosts = listAddresses(port).map((HostIp) => ({ HostIp, HostPort: String(port.hostPort) }))
-    bindings.set(key, [...(bindings.get(key) ?? []), ...hosts])
+  for (const mapping of mappings) {
+    const key = `${mapping.containerPort}/${mapping.protocol}`
+    const hosts = bindings.get(key) ?? []
+    for (const HostIp of listAddresses(mapping)) hosts.push({ HostIp, HostPort: String(mapping.hostPort) })
+    bindings.set(key, hosts)
   }
-  const all = { ...settings?.Ports, ...Object.fromEntries(bindings) }
-  return { ...container, NetworkSettings: { ...settings, Ports: all } }
+  const { NetworkSettings: settings } = container
+  const Ports = { ...settings?.Ports, ...Object.fromEntries(bindings) }
+  return { ...container, NetworkSettings: { ...settings, Ports } }
 }

@@ -44,8 +44,9 @@ export function inspectRoutes(
     const { path, select } = await containerQuery(env, engine, url)
     if (active().length === 0 && select === undefined) return forwardToEngine(engine, request, reply, path)
     return respond(reply, path, (content) => {
-      const all = content as readonly ListedContainer[]
-      return rewrite(active(), select?.(all) ?? all, (rewriter, containers) => rewriter.list(containers))
+      const listed = content as readonly ListedContainer[]
+      const selected = select?.(listed) ?? listed
+      return rewrite(active(), selected, (rewriter, containers) => rewriter.list(containers))
     })
   }
 
@@ -54,15 +55,11 @@ export function inspectRoutes(
     if (call !== undefined) {
       const response = await remote.fetch(call, reply)
       if (response.status !== 200) return relay(reply, response)
+      const inspected = withoutSecretValues(withUserSources(parseBody(response) as InspectedContainer))
       // Clients use the ID for their next request, so take it from the store, not from the remote node's response.
-      const container = {
-        ...withoutSecretValues(withUserSources(parseBody(response) as InspectedContainer)),
-        Id: call.container.containerId,
-      }
-      return sendUnchecked(
-        reply,
-        withTaskNetworking(container, request.access.localManager()?.view, call.container.task.id),
-      )
+      const container = { ...inspected, Id: call.container.containerId }
+      const view = request.access.localManager()?.view
+      return sendUnchecked(reply, withTaskNetworking(container, view, call.container.task.id))
     }
     if (active().length === 0) return forwardToEngine(engine, request, reply)
     return respond(reply, request.url, (content) =>
@@ -99,16 +96,15 @@ function withTaskNetworking(
 
 function withSwarmNetworks(container: InspectedContainer, view: View, task: Task): InspectedContainer {
   const networks = task.networks
-    .flatMap(({ networkId }) => view.networks.get(networkId) ?? [])
+    .map(({ networkId }) => view.networks.get(networkId))
+    .filter((network) => network !== undefined)
     .filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] === undefined)
   const endpoints = Object.entries(container.NetworkSettings?.Networks ?? {}).map(([name, endpoint]) => {
     // On the engine, a swarm network is called `NAME`, or `NAME.ID` if another network already had that name.
     const network = networks.find(({ id, spec }) => name === spec.Name || name.endsWith(`.${id}`))
     if (network === undefined) return [name, endpoint] as const
-    return [
-      network.spec.Name,
-      { ...endpoint, NetworkID: network.id, DriverOpts: chosenOptions(endpoint) },
-    ] as const
+    const shown = { ...endpoint, NetworkID: network.id, DriverOpts: chosenOptions(endpoint) }
+    return [network.spec.Name, shown] as const
   })
   return {
     ...container,

@@ -20,8 +20,8 @@ const actions = ['start', 'restart', 'stop', 'kill', 'rename', 'removeContainer'
 type Action = (typeof actions)[number]
 
 /**
- * Handles the requests that start, stop, rename or remove a container. The agent must know of those for a task, and the
- * managers of those that change a container's addresses or names in swarm networks.
+ * Handles the requests that start, stop, rename or remove a container. The agent must learn of them if the container
+ * belongs to a task. The managers must learn of them if they change its addresses or names in swarm networks.
  */
 export function lifeCycleRoutes(app: FastifyInstance, { backend, remote, names }: RouteContext): void {
   const { engine, swarm } = backend
@@ -33,14 +33,24 @@ export function lifeCycleRoutes(app: FastifyInstance, { backend, remote, names }
       const { access, params, url: path, apiVersion } = request
       const call = action === 'kill' ? remote.find(access, method, path) : undefined
       if (call !== undefined) return remote.forward(call, reply)
-      if (action === 'rename') names.mustBeFree(access, parseQuery(path.split('?')[1] ?? '')['name'] ?? '')
+      if (action === 'rename') {
+        const { name = '' } = parseQuery(path.split('?')[1] ?? '')
+        names.mustBeFree(access, name)
+      }
 
       const send = () => engine.call({ method, path, apiVersion })
       const local = starts || action === 'stop' ? await findLocalTask(backend, params.id) : undefined
-      if (local !== undefined && starts) refuseEndedTask(local, [...(swarm.tasks ?? [])], params.id)
-      if (local === undefined && starts) await names.mustNotBeLeftover(params.id)
+      if (starts) {
+        if (local === undefined) await names.mustNotBeLeftover(params.id)
+        else refuseEndedTask(local, [...(swarm.tasks ?? [])], params.id)
+      }
       if (local?.canStayStopped === true) return relay(reply, await operateTask(local, action, send))
-      const response = await swarm.attachments?.[starts ? 'start' : 'update'](params.id, send)
+
+      const { attachments } = swarm
+      const response = await (starts
+        ? attachments?.start(params.id, send)
+        : attachments?.update(params.id, send))
+      // There is no response if the container is in no swarm network.
       return response === undefined ? forwardToEngine(engine, request, reply) : relay(reply, response)
     })
   }
@@ -65,7 +75,8 @@ async function operateTask(
   send: () => Promise<EngineResponse>,
 ): Promise<EngineResponse> {
   try {
-    return await (action === 'start' ? send() : local.keepStopped(send))
+    if (action === 'start') return await send()
+    return await local.keepStopped(send)
   } finally {
     if (action !== 'stop') local.endStop()
   }
@@ -78,33 +89,34 @@ async function operateTask(
  * @param tasks all tasks of this node.
  * @throws {SwarmError} FailedPrecondition.
  */
-function refuseEndedTask(
-  { task: ended, status }: NodeTask,
-  tasks: readonly NodeTask[],
-  reference: string,
-): void {
-  if (status.state <= TaskState.Running) return
-  const ofReplica = tasks.filter(({ task }) => replicaName(task) === replicaName(ended))
-  const written = listTaskMounts(ended).flatMap((mount) => (mount.isReadOnly ? [] : volumeKey(mount)))
-  const successor = ofReplica.find(
-    ({ task, status: { state } }) =>
-      (state === TaskState.Starting || state === TaskState.Running) &&
-      listTaskMounts(task).some(
-        (mount) =>
-          written.includes(volumeKey(mount)) &&
-          task.data?.expected?.some(({ index }) => index === mount.index),
-      ),
-  )?.task
-  const condition = ended.spec.RestartPolicy?.Condition
-  const staysDown =
-    condition === 'none' ||
-    (condition === 'on-failure' && status.state === TaskState.Complete) ||
-    (status.state === TaskState.Shutdown && !ofReplica.some(({ task }) => isDesired(task)))
-  if (successor === undefined && !staysDown) return
+function refuseEndedTask(ended: NodeTask, tasks: readonly NodeTask[], reference: string): void {
+  if (ended.status.state <= TaskState.Running) return
+  const replicaTasks = tasks.filter(({ task }) => replicaName(task) === replicaName(ended.task))
+  const successor = replicaTasks.find((other) => usesSameData(other, ended))?.task
+  if (successor === undefined && !staysDown(ended, replicaTasks)) return
   const reason = successor
     ? `was replaced by ${taskName(successor)}, and both would write to the same data`
     : 'belongs to a task that has ended, so Skep would stop it again'
-  throw wrongState(
-    `container ${reference} ${reason}: to restart the service, run ${inline(argv('skep restart', ended.serviceAnnotations.name))}`,
+  const restart = inline(argv('skep restart', ended.task.serviceAnnotations.name))
+  throw wrongState(`container ${reference} ${reason}: to restart the service, run ${restart}`)
+}
+
+/** Whether a task is starting or running, and keeps data in a volume that the ended task mounts writable. */
+function usesSameData({ task, status }: NodeTask, ended: NodeTask): boolean {
+  if (status.state !== TaskState.Starting && status.state !== TaskState.Running) return false
+  const written = listTaskMounts(ended.task)
+    .filter(({ isReadOnly }) => !isReadOnly)
+    .map(volumeKey)
+  const dataIndexes = (task.data?.expected ?? []).map(({ index }) => index)
+  return listTaskMounts(task).some(
+    (mount) => dataIndexes.includes(mount.index) && written.includes(volumeKey(mount)),
   )
+}
+
+/** Whether an ended task gets no successor on this node. */
+function staysDown({ task, status }: NodeTask, replicaTasks: readonly NodeTask[]): boolean {
+  const condition = task.spec.RestartPolicy?.Condition
+  if (condition === 'none') return true
+  if (condition === 'on-failure' && status.state === TaskState.Complete) return true
+  return status.state === TaskState.Shutdown && !replicaTasks.some((other) => isDesired(other.task))
 }

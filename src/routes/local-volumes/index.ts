@@ -3,13 +3,8 @@ import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { formatSecond, toMarker } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import {
-  parseVolumeName,
-  replicaName,
-  volumeKey,
-  type VolumeName,
-} from '../../model/volumes/local-volumes.js'
-import { getHostname, type Node, type DataMarker } from '../../model/objects.js'
+import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
+import { getHostname, type Node, type DataMarker, type RestoreRecovery, type Task, type VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
@@ -34,10 +29,9 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   serve(app, operations.list, async ({ access, query }, reply) => {
-    const { volumes, warnings } = await listVolumes(access, (await access.manager()).view, {
-      ...query,
-      names: query.names?.length ? query.names : undefined,
-    })
+    const { view } = await access.manager()
+    const names = query.names?.length ? query.names : undefined
+    const { volumes, warnings } = await listVolumes(access, view, { ...query, names })
     const { restriction } = access
     const shown = volumes
       .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
@@ -58,7 +52,11 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
       )
     // An empty value must not widen a deletion to all nodes.
     if (node === '') throw badRequest('the parameter node is empty: name a node, or leave it out')
-    const nodeId = node === undefined ? undefined : findReadyNode((await access.manager()).view, node).id
+    let nodeId: string | undefined
+    if (node !== undefined) {
+      const { view } = await access.manager()
+      nodeId = findReadyNode(view, node).id
+    }
     return sendJson(reply, await removeVolume(access, name, nodeId, definition.isReadOnly === true))
   })
   serve(app, operations.use, async ({ access, query }, reply) => {
@@ -107,7 +105,10 @@ export function findReadyNode(view: View, ref: string): Node {
   return node !== undefined && others.length === 0 ? node : findNode(view, ref)
 }
 
-/** Asks a node for its copy. @throws {SwarmError} Unavailable if it does not answer; NotFound if it has no copy. */
+/**
+ * Asks a node for its copy's marker. @throws {SwarmError} Unavailable if it does not respond; NotFound if it has no
+ * copy.
+ */
 async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
   const [facts] = (await inspect(node, [volume])) ?? []
   const subject = `${volumeKey(volume)} on ${getHostname(node)}`
@@ -130,56 +131,18 @@ async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): P
 async function findUnrecorded(access: RequestAccess, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || listCopies(view, parseVolumeName(name)).length > 0) return undefined
   const { volumes } = await listVolumes(access, view, { skipSizes: true, names: [name] })
-  return onlyCopy(
-    name,
-    volumes.filter((volume) => volume.name === name),
-  ).nodeId
+  const copies = volumes.filter((volume) => volume.name === name)
+  return onlyCopy(name, copies).nodeId
 }
 
 export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   const move = findMove(view, ref)
-  const { volumes, from, to, state, restore, recovery } = move
+  const { volumes, from, to, state } = move
   const tasks = volumes.flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
-  // The task of a new release may wait beside the one that runs. Replicas with other copies are not the move's.
-  const unaffected = new Set([
-    ...tasks.filter(isLive).filter(isRunning).map(replicaName),
-    ...volumes
-      .flatMap((name) => listCopies(view, parseVolumeName(name)))
-      .flatMap(({ nodeId, users }) => (nodeId === from.nodeId || nodeId === to.nodeId ? [] : users)),
-  ])
-  const waiting = [...new Set(tasks.filter(isLive).map(replicaName))]
-    .filter((name) => !unaffected.has(name))
-    .toSorted()
-  const lacking = view.localVolumes
-    .by('replica', restore?.replica ?? '')
-    .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
-  const leaseEnds = listSourceCopies(view, move)
-    .filter(isLeased)
-    .flatMap(({ lease }) => lease?.endsAtMs ?? [])
-  const left = tasks
-    .filter(({ nodeId }) => nodeId === from.nodeId)
-    .flatMap((task) =>
-      listAnonymousTargets(declaringSpec(view, task), [task]).map(
-        (target) =>
-          `${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`,
-      ),
-    )
-  const restored = restore && {
-    restoredFrom: formatSecond(restore.snapshot.atMs),
-    ...(lacking.length > 0 && { lacking }),
-    warnings: restoreWarnings(view, move),
-    ...(state === 'stopping' &&
-      leaseEnds.length > 0 && { leaseEndsAt: formatSecond(Math.max(...leaseEnds)) }),
-    ...(recovery && {
-      recovery: {
-        replica: restore.replica ?? '',
-        step: recovery.step,
-        restarted: recovery.restarted,
-        awaited: recovery.awaited ?? '',
-        obstacle: recovery.obstacle ?? '',
-      },
-    }),
-  }
+  const warnings = warnOfAnonymousVolumes(
+    view,
+    tasks.filter(({ nodeId }) => nodeId === from.nodeId),
+  )
   return {
     id: move.id,
     volumes,
@@ -190,8 +153,62 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
     copiedBytes: move.copiedBytes,
     error: move.error ?? '',
     setAsideVolumes: move.setAsideVolumes,
-    waiting,
-    ...(left.length > 0 && { warnings: [...new Set(left)] }),
-    ...restored,
+    waiting: listWaitingReplicas(view, move, tasks),
+    ...(warnings.length > 0 && { warnings }),
+    ...describeRestore(view, move),
   }
+}
+
+/** Returns the replicas that cannot run until the move ends. @param tasks those that mount the move's volumes. */
+function listWaitingReplicas(
+  view: View,
+  { volumes, from, to }: VolumeMove,
+  tasks: readonly Task[],
+): string[] {
+  const liveTasks = tasks.filter(isLive)
+  const waiting = new Set(liveTasks.map(replicaName))
+  // A replica that runs is not waiting, even if it also has a pending task of a new release.
+  for (const task of liveTasks.filter(isRunning)) waiting.delete(replicaName(task))
+  // The move does not affect a replica that uses a copy on a third node.
+  for (const copy of volumes.flatMap((name) => listCopies(view, parseVolumeName(name)))) {
+    if (copy.nodeId === from.nodeId || copy.nodeId === to.nodeId) continue
+    for (const replica of copy.users) waiting.delete(replica)
+  }
+  return [...waiting].sort()
+}
+
+function warnOfAnonymousVolumes(view: View, tasks: readonly Task[]): string[] {
+  const warnings = new Set<string>()
+  for (const task of tasks) {
+    for (const target of anonymousTargets(declaringSpec(view, task), [task]))
+      warnings.add(`${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`)
+  }
+  return [...warnings]
+}
+
+/** Returns the fields that only a restore has, or undefined for an ordinary move. */
+function describeRestore(view: View, move: VolumeMove) {
+  const { volumes, state, restore, recovery } = move
+  if (restore === undefined) return undefined
+  // The replica's lost volumes that this restore does not bring back.
+  const lacking = view.localVolumes
+    .by('replica', restore.replica ?? '')
+    .filter((copy) => isMissing(view, copy) && !volumes.includes(copy.source))
+    .map(({ source }) => source)
+  const leaseEnds = sourceCopies(view, move)
+    .filter(isLeased)
+    .map(({ lease }) => lease?.endsAtMs)
+    .filter((endsAtMs) => endsAtMs !== undefined)
+  const awaitsLease = state === 'stopping' && leaseEnds.length > 0
+  return {
+    restoredFrom: formatSecond(restore.snapshot.atMs),
+    ...(lacking.length > 0 && { lacking }),
+    warnings: restoreWarnings(view, move),
+    ...(awaitsLease && { leaseEndsAt: formatSecond(Math.max(...leaseEnds)) }),
+    ...(recovery && { recovery: describeRecovery(recovery, restore.replica) }),
+  }
+}
+
+function describeRecovery({ step, restarted, awaited = '', obstacle = '' }: RestoreRecovery, replica = '') {
+  return { replica, step, restarted, awaited, obstacle }
 }

@@ -52,52 +52,51 @@ export async function listVolumes(
   const isAsked = (nodeId: string) => nodeIds === undefined || nodeIds.includes(nodeId)
   const nodes = view.nodes.list().filter(({ id, witness }) => witness !== true && isAsked(id))
   const copies = groupBy(view.localVolumes.list(), ({ nodeId }) => nodeId)
-  const listPaths = ({ id }: Node) =>
-    copies.get(id)?.flatMap(({ type, source }) => (type === 'bind' ? source : [])) ?? []
-  const reports = await Promise.all(
-    mapLimit(nodes, nodesAtOnce, (node) =>
-      askNode(access, node, { paths: listPaths(node), skipSizes, ...(names && { names }) }),
-    ),
-  )
-  const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
-  const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
-    volumes.map((volume): Row => ({
-      ...volume,
-      ...(volume.driver === 'local' && volume.options === undefined && { isPlain: true }),
-      nodeId,
-      hostname,
-      ...describeUse(view, parseVolumeName(volume.name), nodeId),
-    })),
-  )
-  const unconfirmed = view.localVolumes.list().flatMap((copy): Row[] => {
-    const { source: name, nodeId, hostname } = copy
-    if (!isAsked(nodeId) || names?.includes(name) === false) return []
-    const report = reportByNode.get(nodeId)
-    if (report?.volumes.some((volume) => volume.name === name) === true) return []
-    const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.lock === undefined)
-    if (isNoise && (copy.type === 'volume' || report === undefined)) return []
-    const use = describeUse(view, copy, nodeId)
-    const absence = explainAbsence(copy, report)
-    const status = [use.status, absence].filter(Boolean).join('; ')
-    return [
-      {
-        name,
-        driver: copy.type === 'bind' ? 'bind' : 'local',
-        containers: [],
-        nodeId,
-        hostname,
-        ...use,
-        ...(absence && { absence }),
-        status,
-      },
-    ]
-  })
-  return {
-    volumes: [...reported, ...unconfirmed].toSorted(
-      (a, b) => a.name.localeCompare(b.name) || a.hostname.localeCompare(b.hostname),
-    ),
-    warnings: reports.flatMap(({ warning }) => warning ?? []).toSorted(),
+  const askForVolumes = (node: Node) => {
+    const bindCopies = (copies.get(node.id) ?? []).filter(({ type }) => type === 'bind')
+    const paths = bindCopies.map(({ source }) => source)
+    return askNode(access, node, { paths, skipSizes, ...(names && { names }) })
   }
+  const reports = await Promise.all(mapLimit(nodes, nodesAtOnce, askForVolumes))
+
+  const rows: Row[] = []
+  for (const report of reports) {
+    for (const volume of report.volumes) rows.push(describeReported(view, volume, report))
+  }
+  const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
+  for (const copy of view.localVolumes.list()) {
+    if (!isAsked(copy.nodeId) || names?.includes(copy.source) === false) continue
+    const report = reportByNode.get(copy.nodeId)
+    if (needsOwnRow(copy, report)) rows.push(describeUnreported(view, copy, report))
+  }
+  rows.sort((a, b) => a.name.localeCompare(b.name) || a.hostname.localeCompare(b.hostname))
+
+  const warnings = reports.map(({ warning }) => warning).filter((warning) => warning !== undefined)
+  return { volumes: rows, warnings: warnings.sort() }
+}
+
+function describeReported(view: View, volume: NodeVolume, { nodeId, hostname }: NodeReport): Row {
+  const isPlain = volume.driver === 'local' && volume.options === undefined
+  const use = describeUse(view, parseVolumeName(volume.name), nodeId)
+  return { ...volume, ...(isPlain && { isPlain }), nodeId, hostname, ...use }
+}
+
+/** Whether to list a copy from the store's record. @param report undefined if the copy's node was removed. */
+function needsOwnRow(copy: LocalVolume, report: NodeReport | undefined): boolean {
+  if (report?.volumes.some(({ name }) => name === copy.source)) return false
+  const isUnused = copy.isFound === true || (!isCurrent(copy) && copy.lock === undefined)
+  if (!isUnused) return true
+  // An unused copy is worth a row only if it is a host path on a node that is still in the swarm.
+  return copy.type === 'bind' && report !== undefined
+}
+
+function describeUnreported(view: View, copy: LocalVolume, report: NodeReport | undefined): Row {
+  const { source: name, nodeId, hostname } = copy
+  const driver = copy.type === 'bind' ? 'bind' : 'local'
+  const use = describeUse(view, copy, nodeId)
+  const absence = explainAbsence(copy, report)
+  const status = [use.status, absence].filter(Boolean).join('; ')
+  return { name, driver, containers: [], nodeId, hostname, ...use, ...(absence && { absence }), status }
 }
 
 async function askNode(access: RequestAccess, node: Node, request: ArgsOf<'list'>): Promise<NodeReport> {
@@ -141,7 +140,7 @@ function describeUse(view: View, volume: VolumeName, nodeId: string) {
   return { users, removedUsers, recorded, status, ...describeBackups(view, volume, copy?.users ?? []) }
 }
 
-/** @param replicas those whose data the copy is. An old copy has none, and their backups do not have its files. */
+/** @param replicas those that use the copy. An old copy has none, because their backups hold other files. */
 function describeBackups(
   view: View,
   { source }: VolumeName,
@@ -155,7 +154,7 @@ function describeBackups(
   }
 }
 
-/** Says whose files an anonymous volume has, if the swarm keeps it for them. */
+/** Names the replica that left an anonymous volume behind, if the swarm keeps the volume for that reason. */
 function describeLeftVolume(view: View, name: string, nodeId: string): string | undefined {
   for (const task of view.tasks.by('node', nodeId)) {
     const kept = task.keptVolumes?.find((volume) => volume.name === name && volume.state !== 'released')
@@ -168,12 +167,9 @@ function describeLeftVolume(view: View, name: string, nodeId: string): string | 
 function explainAbsence(copy: LocalVolume, report: NodeReport | undefined): Row['absence'] {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'
-  return copy.type === 'bind' ||
-    isTemplate(copy) ||
-    copy.lock !== undefined ||
-    (copy.users.length === 0 && !copy.marker)
-    ? undefined
-    : 'missing'
+  if (copy.type === 'bind' || isTemplate(copy) || copy.lock !== undefined) return undefined
+  const mayNeverHaveExisted = copy.users.length === 0 && !copy.marker
+  return mayNeverHaveExisted ? undefined : 'missing'
 }
 
 /** Returns the function with which a route asks a node about its volumes and paths. */

@@ -45,7 +45,7 @@ export async function removeVolume(
   return { volumes, warnings: nodeId === undefined ? listed.warnings : [] }
 }
 
-/** @param all the copies of this volume on all nodes. */
+/** @param allCopies the copies of this volume on all nodes. */
 function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume[]): void {
   const { name, hostname, containers } = copy
   const refusal = errorWithRemedies('Aborted')
@@ -56,25 +56,21 @@ function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume
     .sort()
   if (services.length > 0 && findCopy(view, parseVolumeName(name), copy.nodeId)?.isNewer)
     throw refusal`volume ${name} on ${hostname} has newer files than those that the restored swarm has started on: ${otherStep('forget that copy', argv('skep volume forget', name, { '--node': copy.nodeId }))} first`
-  const dataNodeIds = new Set(
-    [
-      ...all.filter(({ users }) => users.length > 0),
-      ...listCopies(view, parseVolumeName(name)).filter(isChosen),
-    ].map(({ nodeId }) => nodeId),
-  )
+  const usedCopies = all.filter(({ users }) => users.length > 0)
+  const chosenCopies = listCopies(view, parseVolumeName(name)).filter(isChosen)
+  const dataNodeIds = new Set([...usedCopies, ...chosenCopies].map(({ nodeId }) => nodeId))
   // With another driver, all nodes may show the same files.
   const isSpare = ({ driver, nodeId }: ListedVolume) =>
     driver === 'local' && dataNodeIds.size > 0 && !dataNodeIds.has(nodeId)
   if (services.length === 0 || isSpare(copy)) return
   const text = `volume ${name} on ${hostname} is in use by ${services.join(', ')}`
-  throw all.some(isSpare)
-    ? refusal`${text}: name an unused copy with ${option('node')}`
-    : refusal`${text}: ${otherStep('remove those services', argv('skep down', ...services))} first`
+  if (all.some(isSpare)) throw refusal`${text}: name an unused copy with ${option('node')}`
+  throw refusal`${text}: ${otherStep('remove those services', argv('skep down', ...services))} first`
 }
 
 /**
  * Deletes as many copies as it can.
- * @param check runs just before each deletion, and throws if the swarm has changed so that it is wrong.
+ * @param check runs just before each deletion. It throws if the swarm has changed, and the copy must now stay.
  * @returns a clause that says why each copy is left, or undefined if none is.
  */
 export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId' | 'hostname'>>(
@@ -90,8 +86,8 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
     const { wholeView: view } = await access.manager()
     check(view, copy)
     if (view.nodes.get(nodeId)?.status.state !== 'ready') return 'the node is not ready'
-    if (findCopy(view, parseVolumeName(name), nodeId)?.lock ?? findActiveMove(view, name))
-      return 'a backup, a move or a restore is using it'
+    const isLocked = findCopy(view, parseVolumeName(name), nodeId)?.lock !== undefined
+    if (isLocked || findActiveMove(view, name)) return 'a backup, a move or a restore is using it'
     const keepsOthers = view.tasks.by('node', nodeId).some(hasKeptVolume)
     return access
       .getCallee(nodeId)
@@ -99,8 +95,10 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
       .then(() => undefined, reasonOf)
   }
   const obstacles = await Promise.all(mapLimit(copies, volumesAtOnce, obstacleTo))
-  const left = copies.flatMap(({ name, hostname }, at) =>
-    obstacles[at] === undefined ? [] : `volume ${name} is still on ${hostname} (${obstacles[at]})`,
-  )
-  return left.join(', and ') || undefined
+  const clauses: string[] = []
+  for (const [index, { name, hostname }] of copies.entries()) {
+    const obstacle = obstacles[index]
+    if (obstacle !== undefined) clauses.push(`volume ${name} is still on ${hostname} (${obstacle})`)
+  }
+  return clauses.length === 0 ? undefined : clauses.join(', and ')
 }

@@ -10,14 +10,7 @@ import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
-import {
-  listDeployedServices,
-  listDeployments,
-  findAttempt,
-  findOpenDeployment,
-  findLastGoodDeployment,
-  type Attempted,
-} from '../../manager/policy/deployments.js'
+import { listDeployedServices, listDeployments, findAttempt, findOpenDeployment, findLastGoodDeployment, type Attempted } from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
@@ -51,18 +44,19 @@ export function readDeployment(env: Env, manager: CallerManager, id: string): De
 /** @throws {SwarmError} NotFound. */
 export function readDeploymentProgress(env: Env, manager: CallerManager, id: string): DeploymentProgress {
   const { view } = manager
-  const found = findAttempt(view, id)
-  if (found === undefined) {
+  const deployment = findAttempt(view, id)
+  if (deployment === undefined) {
     const untracked = findDeployment(view, id)
     if (untracked === undefined) throw notFound('deployment', id)
     return toDeployment(untracked)
   }
-  const reached = found.attempt.state === 'running' && findReachedStage(view, found, manager.clock.nowMs())
-  const isLatest = listDeployments(view, found.stack).at(-1)?.attempt?.id === id
+  const isRunning = deployment.attempt.state === 'running'
+  const reached = isRunning ? findReachedStage(view, deployment, manager.clock.nowMs()) : undefined
+  const isLatest = listDeployments(view, deployment.stack).at(-1)?.attempt?.id === id
   return {
-    ...toDeployment(found),
+    ...toDeployment(deployment),
     ...(reached && { reached }),
-    ...(isLatest && { stack: stackAfter(env, manager, found) }),
+    ...(isLatest && { stack: stackAfter(env, manager, deployment) }),
   }
 }
 
@@ -91,43 +85,38 @@ function stackAfter(
   const state = attempt.isRepaired ? 'done' : attempt.state
   const deployed = listDeployedServices(view, deployment)
   const verdict = { state, startedAtMs: attempt.startedAtMs }
-  const progress = buildProgressReport(
-    env,
-    manager,
-    stack,
-    verdict,
-    view.services.by('stack', stack),
-    deployed,
-  )
-  const listed = (test: (service: Service) => boolean) => deployed.filter(test).map(getName).sort()
-  return {
-    ...progress,
-    ...(progress.outcome === 'converged' &&
-      attempt.pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),
-    ...(state === 'failed' && {
-      returned: listed((service) => hasAutoRollback(view, service) && !isPaused(service)),
-      released: listed((service) => runsNewRelease(view, deployment, service)),
-    }),
-    incidents: listIncidents(view, deployment),
-  }
+  const services = view.services.by('stack', stack)
+  let progress = buildProgressReport(env, manager, stack, verdict, services, deployed)
+  const couldNotPrune = attempt.pruned.some(({ obstacle }) => obstacle)
+  if (progress.outcome === 'converged' && couldNotPrune) progress = { ...progress, outcome: 'troubled' }
+  const incidents = listIncidents(view, deployment)
+  if (state !== 'failed') return { ...progress, incidents }
+
+  const listNames = (test: (service: Service) => boolean) => deployed.filter(test).map(getName).sort()
+  const returned = listNames((service) => hasAutoRollback(view, service) && !isPaused(service))
+  const released = listNames((service) => runsNewRelease(view, deployment, service))
+  return { ...progress, returned, released, incidents }
 }
 
 /** @throws {SwarmError} NotFound. */
 export function readStack(env: Env, manager: CallerManager, name: string, anyRelease: boolean) {
-  const { view, clock } = manager
+  const { view } = manager
   const services = findStack(view, name)
   if (anyRelease)
     return { ...summariseStack(manager, name), ...progressOfReplicas(env, manager, name, services) }
-  const { attempt } = findOpenDeployment(view, name) ?? {}
-  const holdsBack =
-    attempt?.isHalted && services.some((service) => service.waitsFor !== undefined && !service.isStopped)
+  const verdict = judgeStack(manager, name, services)
+  return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
+}
+
+/** Returns the verdict of the stack's open deployment while that affects its services, or else that of the worst one. */
+function judgeStack({ view, clock }: CallerManager, name: string, services: readonly Service[]): Verdict {
+  const attempt = findOpenDeployment(view, name)?.attempt
+  if (attempt?.state === 'running') return attempt
+  const isWaiting = (service: Service) => service.waitsFor !== undefined && !service.isStopped
+  if (attempt?.isHalted && services.some(isWaiting)) return attempt
   // The culprit comes first, because its failure pauses the other services.
   const culprits = services.filter((service) => getName(service) === attempt?.cause?.serviceName)
-  const verdict =
-    attempt && (attempt.state === 'running' || holdsBack)
-      ? attempt
-      : pickWorst([...culprits, ...services].map((service) => judgeService(view, service, clock.nowMs())))
-  return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
+  return pickWorst([...culprits, ...services].map((service) => judgeService(view, service, clock.nowMs())))
 }
 
 /** @throws {SwarmError} NotFound. */
@@ -139,13 +128,8 @@ export function readService(
 ): ProgressReport {
   const service = findService(manager.view, ref)
   if (anyRelease) return progressOfReplicas(env, manager, service.id, [service])
-  return buildProgressReport(
-    env,
-    manager,
-    service.id,
-    judgeService(manager.view, service, manager.clock.nowMs()),
-    [service],
-  )
+  const verdict = judgeService(manager.view, service, manager.clock.nowMs())
+  return buildProgressReport(env, manager, service.id, verdict, [service])
 }
 
 /** Reads a service together with the dependents that its restart affects. @throws {SwarmError} NotFound. */
@@ -155,7 +139,7 @@ export function readRestart(env: Env, manager: CallerManager, ref: string): Prog
   return progressOfReplicas(env, manager, service.id, [service, ...others])
 }
 
-/** Adds the last lines to the cause in a report. Only the cause of a deployment has them stored. */
+/** Adds the last log lines of the failed task to a report's cause. Only a deployment's cause has them in the store. */
 export async function withLog<T extends ProgressReport>(
   env: Env,
   { logs }: CallerManager,
@@ -164,12 +148,14 @@ export async function withLog<T extends ProgressReport>(
   return report.cause ? { ...report, cause: await withLastLines(env, logs, report.cause) } : report
 }
 
-/** A node that has lost its session gets no tables, and must still answer. */
+/**
+ * Limits the wait for routes, because a node that has lost its session gets no network tables, and must still respond.
+ */
 const routingTimeoutMs = 5000
 
 /**
- * Delays a report of success until this node's published ports lead to its tasks. The kernel follows the store by a
- * moment, in which `skep start && curl` would be refused (e2e/deploy/first-request).
+ * Delays a report of success until this node's published ports lead to the report's tasks. The kernel's rules lag
+ * behind the store, so `skep start && curl` could otherwise be refused (e2e/deploy/first-request).
  */
 export async function untilRouted(
   { env, backend }: RouteContext,
@@ -199,7 +185,8 @@ function progressOfReplicas(
   const verdict = pickWorst(services.map((service) => judgeReplicas(view, service, clock.nowMs())))
   const progress = buildProgressReport(env, manager, name, verdict, services)
   if (verdict.state !== 'done' || progress.outcome === 'running') return progress
-  // The request was for replicas that serve. It repairs no failed release or backup, so those do not spoil its outcome.
+  // A start, a restart or a scaling only promises replicas that serve. So ignore other problems, such as a failed
+  // backup.
   const started = services.filter(({ isStopped }) => !isStopped).map(getName)
   const problems = progress.problems.filter(
     (problem) =>
@@ -228,18 +215,17 @@ function buildProgressReport(
     warnings: warnings.map(({ text }) => text),
   }
   if (state !== 'done') return progress
-  const mayBeStarting = judged.some(({ id, spec }) =>
-    [startedAtMs, ...view.tasks.by('service', id).filter(runsAsDesired).map(statusTimeMs)].some(
-      (sinceMs) => nowMs < sinceMs + monitorPeriodMs(spec.UpdateConfig) + slowStartMs,
-    ),
-  )
+  const mayBeStarting = judged.some(({ id, spec }) => {
+    const graceMs = monitorPeriodMs(spec.UpdateConfig) + slowStartMs
+    const taskStartsMs = view.tasks.by('service', id).filter(runsAsDesired).map(statusTimeMs)
+    return [startedAtMs, ...taskStartsMs].some((sinceMs) => nowMs < sinceMs + graceMs)
+  })
   const names = judged.map(getName)
-  // A verdict that needs no monitor period is ahead of the services' own outcomes.
-  const services = progress.services.map((service) =>
-    service.outcome === 'running' && names.includes(service.serviceName)
-      ? { ...service, outcome: toOutcome(state) }
-      : service,
-  )
+  // If the verdict needs no monitor period, it can be `done` while a service's own outcome is still `running`.
+  const services = progress.services.map((service) => {
+    const lagsBehind = service.outcome === 'running' && names.includes(service.serviceName)
+    return lagsBehind ? { ...service, outcome: toOutcome(state) } : service
+  })
   return { ...progress, services, ...conclude(progress, names, mayBeStarting) }
 }
 
@@ -256,25 +242,27 @@ export function conclude(
   mayBeStarting: boolean,
 ): Pick<ProgressReport, 'outcome' | 'problems' | 'awaited'> {
   const byName = new Map(services.map((service) => [service.serviceName, service]))
-  // The leader needs a while to notice the end of an outage.
-  const passing = problems.find(
-    (problem) =>
-      getTraits(problem.kind).deployment === 'waits' ||
-      (problem.kind === 'site' && problem.services.some((name) => byName.get(name)?.state === 'failing')),
-  )
-  if (passing !== undefined && mayBeStarting) return { outcome: 'running', problems, awaited: passing.text }
-  const sites = services.flatMap((service) => (service.state === 'stopped' ? [] : (service.sites ?? [])))
+  const isFailing = (name: string) => byName.get(name)?.state === 'failing'
+  const temporary = problems.find((problem) => {
+    if (getTraits(problem.kind).deployment === 'waits') return true
+    // The leader needs a while to notice the end of a site's outage.
+    return problem.kind === 'site' && problem.services.some(isFailing)
+  })
+  if (temporary !== undefined && mayBeStarting)
+    return { outcome: 'running', problems, awaited: temporary.text }
+
+  const sites = services.filter(({ state }) => state !== 'stopped').flatMap((service) => service.sites ?? [])
   if (sites.some(({ certificate }) => certificate === 'ordering')) return { outcome: 'running', problems }
-  // The verdict has seen these services stay up, while the status remembers a failure for a while.
+
+  // The status keeps reporting a failure for a while. Ignore it if the verdict has seen the service stay up since.
   const hasRecovered = (name: string) => {
     const { outcome, cron } = byName.get(name) ?? {}
     return watched.includes(name) && cron === undefined && outcome !== 'failed'
   }
-  const left = problems.filter(
-    (problem) => getTraits(problem.kind).deployment !== 'judges' || !problem.services.some(hasRecovered),
-  )
-  return {
-    outcome: left.every(({ kind }) => getTraits(kind).deployment === 'ignores') ? 'converged' : 'troubled',
-    problems: left,
-  }
+  const remaining = problems.filter((problem) => {
+    const isOutdated = getTraits(problem.kind).deployment === 'judges' && problem.services.some(hasRecovered)
+    return !isOutdated
+  })
+  const isTroubled = remaining.some(({ kind }) => getTraits(kind).deployment !== 'ignores')
+  return { outcome: isTroubled ? 'troubled' : 'converged', problems: remaining }
 }

@@ -7,16 +7,19 @@ import { keepAlive } from '../http/response.js'
 import { defaultTimeoutSeconds } from '../schema/deployments.js'
 import type { DeploymentProgress, ProgressReport } from '../schema/progress.js'
 
-/** The outcome also changes as time passes, and with a change of a node that shares a commit with another stack. */
+/** How often to read again without a commit of the stack, because time and changes of nodes affect the outcome too. */
 const recheckMs = 500
-/** A request rests for a multiple of the time that its last reading took, so that a busy swarm cannot keep it reading. */
+/**
+ * After each reading, a request pauses for a multiple of the time that it took. That limits its CPU use in a busy
+ * swarm.
+ */
 const rest = { factor: 8, maxMs: 250 }
 
 export interface WaitingRequest {
   readonly access: RequestAccess
   readonly query: { readonly wait?: boolean; readonly timeoutSeconds?: number | undefined }
   readonly socket: { readonly destroyed: boolean }
-  /** Is kept alive during the wait. */
+  /** If set, it gets heartbeats during the wait. See `keepAlive`. */
   readonly response?: ServerResponse | undefined
 }
 
@@ -32,9 +35,9 @@ function isRunning(reading: Reading): boolean {
 }
 
 /**
- * Reads the swarm after each commit that concerns the request, until the outcome is not `running`, or the request's time is up. It waits
- * through elections.
- * @returns the last reading, which is the first unless the request has `wait`.
+ * Calls `read` after each commit that concerns the request, until the outcome is no longer `running` or the request
+ * times out. It keeps waiting during an election.
+ * @returns the last reading. Without `wait`, it reads only once.
  * @throws {SwarmError} what `read` throws; Unknown if there is no leader at the end; Unavailable if the server closes.
  */
 export async function awaitOutcome<T extends Reading>(
@@ -44,28 +47,35 @@ export async function awaitOutcome<T extends Reading>(
 ): Promise<T> {
   const endMs = env.monotonicMs() + (wait ? timeoutSeconds * 1000 : 0)
   const isLate = () => env.monotonicMs() >= endMs
-  let silent = response
+  let isKeptAlive = false
   while (!closing.aborted && !socket.destroyed) {
     const manager = await access.manager().catch((error: unknown) => {
       const lacksLeader = hasCode(error, 'Unknown') || hasCode(error, 'DeadlineExceeded')
       if (!lacksLeader || isLate()) throw error
     })
-    const [version, beganMs] = [manager?.changes.version ?? 0, env.monotonicMs()]
-    const reading = manager && (await read(manager))
-    if (reading && (!isRunning(reading) || isLate())) return reading
-    // A request that has read nothing yet may still need the status of an error.
-    if (reading && silent) {
-      keepAlive(env, silent)
-      silent = undefined
+    if (manager === undefined) {
+      await sleep(env, rest.maxMs)
+      continue
     }
-    await sleep(env, manager ? Math.min(rest.factor * (env.monotonicMs() - beganMs), rest.maxMs) : rest.maxMs)
-    if (manager === undefined) continue
+
     const { changes } = manager
-    const stack = reading?.stackName
-    const hasChanged = () =>
-      (stack === undefined ? changes.version : changes.getStackVersion(stack)) > version
+    const { version } = changes
+    const beganMs = env.monotonicMs()
+    const reading = await read(manager)
+    if (!isRunning(reading) || isLate()) return reading
+
+    // Start the heartbeats only after a successful reading, because the first one rules out an error status.
+    if (response !== undefined && !isKeptAlive) {
+      keepAlive(env, response)
+      isKeptAlive = true
+    }
+    const readingMs = env.monotonicMs() - beganMs
+    await sleep(env, Math.min(rest.factor * readingMs, rest.maxMs))
+
+    const { stackName } = reading
+    const getVersion = () => (stackName === undefined ? changes.version : changes.getStackVersion(stackName))
     const recheckAtMs = Math.min(env.monotonicMs() + recheckMs, endMs)
-    while (!hasChanged() && !closing.aborted && env.monotonicMs() < recheckAtMs)
+    while (getVersion() <= version && !closing.aborted && env.monotonicMs() < recheckAtMs)
       await changes.committed.next(env, recheckAtMs - env.monotonicMs(), closing)
   }
   throw new SwarmError('Unavailable', 'this manager is stopping: send the request again, to any manager')
