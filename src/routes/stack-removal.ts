@@ -12,7 +12,7 @@ import type { RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { listVolumes } from './local-volumes/list.js'
-import { decideVolumeAction, specsOfStack, type VolumeOwner } from './local-volumes/of-stack.js'
+import { decideVolumeAction, listStackSpecs, type VolumeOwner } from './local-volumes/of-stack.js'
 import { deleteCopies } from './local-volumes/remove.js'
 import { awaitOutcome, type WaitingRequest } from './progress/wait.js'
 import { writeOnce } from './repeats.js'
@@ -93,7 +93,7 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       access.restriction?.mustDeploy(stack)
       const removed = view.removedServices.unsorted()
       if (removed.some((service) => getStackName(service) === stack && service.version > earlier.version))
-        throw deployedAgain(stack)
+        throw createRedeployedError(stack)
     }
     const changes = (result?.changes ?? []).map(describeChange)
     if (wait || withVolumes) await awaitTasks(context, request, stack)
@@ -111,14 +111,14 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       const left = await deleteCopies(access, volumes.filter(isToRemove), purpose, (now) =>
         mustBeRemoved(now, stack),
       )
-      if (left !== undefined) throw unfinished(stack, left)
+      if (left !== undefined) throw createUnfinishedError(stack, left)
     }
     return sendJson(reply, { changes, volumes, warnings: listed.warnings })
   })
 }
 
 function describeOwner(access: RequestAccess, view: View, stack: string): VolumeOwner {
-  return { stack, specs: specsOfStack(view, stack), isConfined: access.restriction !== undefined }
+  return { stack, specs: listStackSpecs(view, stack), isConfined: access.restriction !== undefined }
 }
 
 function describeChange({ kind, name, action, note }: StackChange) {
@@ -147,7 +147,7 @@ async function awaitTasks(
       return { stackName: stack, outcome: isBusy ? 'running' : 'converged' } as const
     },
   )
-  if (outcome === 'running') throw unfinished(stack, 'its tasks are still stopping')
+  if (outcome === 'running') throw createUnfinishedError(stack, 'its tasks are still stopping')
 }
 
 async function findVolumes(
@@ -205,15 +205,15 @@ function hashVolume({ nodeId, name }: StackVolume): string {
 }
 
 function mustBeRemoved(view: View, name: string): void {
-  if (view.services.countBy('stack', name) > 0) throw deployedAgain(name)
+  if (view.services.countBy('stack', name) > 0) throw createRedeployedError(name)
 }
 
-function deployedAgain(name: string): SwarmError {
+function createRedeployedError(name: string): SwarmError {
   const text = `stack ${name} was removed, but has been deployed again since, so nothing more is deleted`
   return new SwarmError('Aborted', text, { details: { kind: 'stack', name } })
 }
 
-function unfinished(name: string, reason: string): SwarmError {
+function createUnfinishedError(name: string, reason: string): SwarmError {
   const text = `stack ${name} is removed, but ${reason}: try again later`
   return new SwarmError('Unavailable', text, { details: { kind: 'stack', name } })
 }

@@ -45,10 +45,10 @@ const loadProblems = () => import('../manager/problems/index.js')
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
 export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContext): void {
   serve(app, operations.status, async ({ access, query }, reply) => {
-    const { manager, hasLeader } = await lastKnown(access)
+    const { manager, hasLeader } = await getLastKnownManager(access)
     const { view } = manager
     const { name = '' } = query
-    const versions = nodeVersions(view)
+    const versions = groupNodeVersions(view)
     const facts = problemFacts(env, manager, hasLeader)
     const services = selectServices(view, name)
     const { findProblems, getConfirmedPhase } = await loadProblems()
@@ -62,7 +62,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const disconnectedNodes = listNodes(view, 'disconnected')
 
     const summary = [
-      ...problemCounts(problems),
+      ...describeProblemCounts(problems),
       summarise(states, problems.open, { hasLeader, downNodes, disconnectedNodes }),
     ]
     // Only a leader knows which managers respond.
@@ -170,7 +170,7 @@ export function getScope(view: View, name: string, services: readonly Service[])
   return { hasService: (other) => names.has(other) || wasInStack(other), services, hasSwarm: false }
 }
 
-function problemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
+function describeProblemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
   const texts: string[] = []
   if (open.length > 0) texts.push(counted(open.length, 'problem'))
   if (acknowledged.length > 0) texts.push(`${acknowledged.length} acknowledged`)
@@ -182,7 +182,9 @@ function problemCounts({ open, acknowledged, warnings }: Problems): readonly str
  * Returns the manager backend, even if the swarm has no leader. In that case its state may be stale.
  * @throws {SwarmError} on a worker or a locked node.
  */
-async function lastKnown(access: RequestAccess): Promise<{ manager: ManagerReader; hasLeader: boolean }> {
+async function getLastKnownManager(
+  access: RequestAccess,
+): Promise<{ manager: ManagerReader; hasLeader: boolean }> {
   try {
     return { manager: await access.manager(), hasLeader: true }
   } catch (error) {
@@ -312,7 +314,7 @@ const managersText = ({ reachable, total, spare }: ManagerCount) =>
 export type Versions = SwarmState['versions']
 
 /** Groups the nodes by their skepd build. Omits nodes that have never connected. */
-function nodeVersions(view: VersionView): Versions {
+function groupNodeVersions(view: VersionView): Versions {
   const groups = new Map<string, Build & { readonly hostnames: string[] }>()
   for (const { id, build, description } of view.nodes.list()) {
     if (build === undefined) continue

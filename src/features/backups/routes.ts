@@ -36,7 +36,7 @@ import { parseSchedule } from '../../model/services/schedule.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
-import { findReadyNode, moveResponse } from '../../routes/local-volumes/index.js'
+import { findReadyNode, describeMove } from '../../routes/local-volumes/index.js'
 import {
   backupOperations as operations,
   type BackupState,
@@ -238,7 +238,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   serve(app, operations.restoreVolumes, async (request, reply) => {
     const args = await prepareRestore(request)
     const { id } = await (await request.access.manager()).control.restoreVolume(args)
-    return sendJson(reply, moveResponse((await swarm.manager()).view, id))
+    return sendJson(reply, describeMove((await swarm.manager()).view, id))
   })
 
   serve(
@@ -309,7 +309,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
       ...(last?.stoppedMs !== undefined && { stoppedMs: last.stoppedMs }),
-      ...(restoreId !== undefined && { lastRestore: moveResponse(view, restoreId) }),
+      ...(restoreId !== undefined && { lastRestore: describeMove(view, restoreId) }),
     }
   }
   return [

@@ -11,11 +11,10 @@ type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,
-    inspect: (container) =>
-      withBindings(container, listPorts(container.NetworkSettings, network.hostPorts())),
+    inspect: (container) => addBindings(container, listPorts(container.NetworkSettings, network.hostPorts())),
     list(containers) {
       const ports = network.hostPorts()
-      return containers.map((container) => withListedPorts(container, ports))
+      return containers.map((container) => addListedPorts(container, ports))
     },
   }
 }
@@ -30,7 +29,7 @@ function listPorts(settings: NetworkSettings | null | undefined, ports: HostPort
 const listAddresses = ({ hostAddr }: PortMapping): readonly string[] =>
   hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
 
-function withListedPorts(container: ListedContainer, ports: HostPorts): ListedContainer {
+function addListedPorts(container: ListedContainer, ports: HostPorts): ListedContainer {
   const mappings = listPorts(container.NetworkSettings, ports)
   if (mappings.length === 0) return container
   const isPublished = ({ PrivatePort, Type }: { readonly PrivatePort: number; readonly Type: string }) =>
@@ -52,7 +51,7 @@ function withListedPorts(container: ListedContainer, ports: HostPorts): ListedCo
 }
 
 /** Adds ports to `NetworkSettings.Ports`. */
-export function withBindings(
+export function addBindings(
   container: InspectedContainer,
   mappings: readonly PortMapping[],
 ): InspectedContainer {

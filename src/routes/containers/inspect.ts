@@ -9,11 +9,11 @@ import { forwardToEngine } from '../engine.js'
 import { sendUnchecked } from '../http/response.js'
 import { parseBody, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
-import { withBindings } from './host-ports.js'
+import { addBindings } from './host-ports.js'
 import { resolveNameFilters } from './name-rewriter.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
-import { withoutSecretValues } from './secret-variables.js'
-import { withUserSources } from './socket-mounts.js'
+import { hideSecretValues } from './secret-variables.js'
+import { restoreUserSources } from './socket-mounts.js'
 import { intercept } from '../serve.js'
 import { relayedRoutes } from '../schema/engine/routes.js'
 
@@ -55,11 +55,11 @@ export function inspectRoutes(
     if (call !== undefined) {
       const response = await remote.fetch(call, reply)
       if (response.status !== 200) return relay(reply, response)
-      const inspected = withoutSecretValues(withUserSources(parseBody(response) as InspectedContainer))
+      const inspected = hideSecretValues(restoreUserSources(parseBody(response) as InspectedContainer))
       // Clients use the ID for their next request, so take it from the store, not from the remote node's response.
       const container = { ...inspected, Id: call.container.containerId }
       const view = request.access.localManager()?.view
-      return sendUnchecked(reply, withTaskNetworking(container, view, call.container.task.id))
+      return sendUnchecked(reply, addTaskNetworking(container, view, call.container.task.id))
     }
     if (active().length === 0) return forwardToEngine(engine, request, reply)
     return respond(reply, request.url, (content) =>
@@ -75,7 +75,7 @@ export function inspectRoutes(
  * Adds swarm networks and host ports to the `docker inspect` output of a task container that runs on another node. That
  * node returns the engine's raw output, so these details are filled in from the store.
  */
-function withTaskNetworking(
+function addTaskNetworking(
   container: InspectedContainer,
   view: View | undefined,
   taskId: string,
@@ -91,10 +91,10 @@ function withTaskNetworking(
   const missing = ports.filter(
     ({ containerPort, protocol }) => !container.NetworkSettings?.Ports?.[`${containerPort}/${protocol}`],
   )
-  return withBindings(withSwarmNetworks(container, view, task), missing)
+  return addBindings(showSwarmNetworks(container, view, task), missing)
 }
 
-function withSwarmNetworks(container: InspectedContainer, view: View, task: Task): InspectedContainer {
+function showSwarmNetworks(container: InspectedContainer, view: View, task: Task): InspectedContainer {
   const networks = task.networks
     .map(({ networkId }) => view.networks.get(networkId))
     .filter((network) => network !== undefined)

@@ -22,7 +22,7 @@ export function nameRewriter({ names }: RouteContext): ContainerRewriter {
       const tasks = names.listLocal()
       const own = tasks.find(({ task }) => task.id === container.Config?.Labels?.[taskIdLabel])
       if (own === undefined) return container
-      const shown = withVolumesFrom(container, own, tasks)
+      const shown = addVolumesFrom(container, own, tasks)
       const hasName =
         own.isExplicit && (await names.listOwners(({ name }) => name === own.name)).has(own.task.id)
       return hasName ? { ...shown, Name: `/${own.name}` } : shown
@@ -41,7 +41,7 @@ export function nameRewriter({ names }: RouteContext): ContainerRewriter {
 }
 
 /** Names the current containers of the services in `volumes_from`. acme-companion finds its proxy this way. */
-function withVolumesFrom(
+function addVolumesFrom(
   container: InspectedContainer,
   { task: { serviceAnnotations } }: NamedTask,
   tasks: readonly NamedTask[],

@@ -6,13 +6,13 @@ export function secretVariableRewriter({ backend: { swarm } }: RouteContext): Co
   return {
     // The attachments exist while the node runs tasks.
     isActive: () => swarm.attachments !== undefined,
-    inspect: withoutSecretValues,
+    inspect: hideSecretValues,
     list: (containers) => containers,
   }
 }
 
 /** Hides the variables that have a secret's value, because people paste the output of `docker inspect`. */
-export function withoutSecretValues(container: InspectedContainer): InspectedContainer {
+export function hideSecretValues(container: InspectedContainer): InspectedContainer {
   const { Labels, Env } = container.Config ?? {}
   const label = Labels?.[secretVariablesLabel]
   if (label === undefined || !Env) return container

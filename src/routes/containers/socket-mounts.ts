@@ -17,7 +17,7 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
       }
       return socketMounts?.redirect(body) ?? body
     },
-    inspect: withUserSources,
+    inspect: restoreUserSources,
     list: (containers) =>
       containers.some(mountsRelay)
         ? containers.map((container) => mapBindSources(container, userSource))
@@ -29,7 +29,7 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
  * Undoes `socketMountRewriter` in an inspect response, so that a mount of the engine's socket shows the path that the
  * user specified. Also works for containers on other nodes.
  */
-export function withUserSources(container: InspectedContainer): InspectedContainer {
+export function restoreUserSources(container: InspectedContainer): InspectedContainer {
   if (!mountsRelay(container)) return container
   return {
     ...mapBindSources(container, userSource),

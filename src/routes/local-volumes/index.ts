@@ -26,7 +26,7 @@ import { serve, serveWithPlan } from '../serve.js'
 export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
   // Reads a volume move after a write. The new `manager()` call waits until a follower has caught up with that write.
-  const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
+  const readMove = async (id: string) => describeMove((await swarm.manager()).view, id)
 
   serve(app, operations.list, async ({ access, query }, reply) => {
     const { view } = await access.manager()
@@ -63,7 +63,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     const { view, control } = await access.manager()
     const { volume: name } = query
     const node = findReadyNode(view, query.node)
-    const marker = await markerOn(createInspector(context.env, access), node, parseVolumeName(name))
+    const marker = await readMarker(createInspector(context.env, access), node, parseVolumeName(name))
     const { former, oldSinceMs } = await control.useVolume({
       name,
       nodeId: node.id,
@@ -109,7 +109,7 @@ export function findReadyNode(view: View, ref: string): Node {
  * Asks a node for its copy's marker. @throws {SwarmError} Unavailable if it does not respond; NotFound if it has no
  * copy.
  */
-async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
+async function readMarker(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
   const [facts] = (await inspect(node, [volume])) ?? []
   const subject = `${volumeKey(volume)} on ${getHostname(node)}`
   if (facts === undefined)
@@ -135,7 +135,7 @@ async function findUnrecorded(access: RequestAccess, view: View, name: string): 
   return onlyCopy(name, copies).nodeId
 }
 
-export function moveResponse(view: View, ref: string): VolumeMoveResponse {
+export function describeMove(view: View, ref: string): VolumeMoveResponse {
   const move = findMove(view, ref)
   const { volumes, from, to, state } = move
   const tasks = volumes.flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))

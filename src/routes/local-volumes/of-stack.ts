@@ -11,7 +11,7 @@ import type { NodeVolumeList } from '../schema/local-volumes.js'
 export type ListedVolume = NodeVolumeList['volumes'][number]
 
 /** Returns the specs that show which volumes a stack declares: those of its services, and of its removed ones. */
-export function specsOfStack(view: View, stack: string): readonly WithName<ServiceSpec>[] {
+export function listStackSpecs(view: View, stack: string): readonly WithName<ServiceSpec>[] {
   const current = view.services.by('stack', stack).flatMap(liveReleases)
   // The ID of a removed service's record is the service's name, which a new service may have taken.
   const removed = view.removedServices
@@ -71,7 +71,7 @@ function findReasonToKeep(view: View, owner: VolumeOwner, volume: ListedVolume):
 function isShared(view: View, owner: VolumeOwner, { name, stackName, users }: ListedVolume): boolean {
   const { stack } = owner
   if ((stackName ?? stack) !== stack) return true
-  if (servicesMounting(view, name).some((service) => getStackName(service) !== stack)) return true
+  if (listMountingServices(view, name).some((service) => getStackName(service) !== stack)) return true
   return users.some((replica) => !isReplicaOfStack(replica, owner) && !isNamedAfter(stack, replica))
 }
 
@@ -81,7 +81,7 @@ function isReplicaOfStack(replica: string, { specs }: VolumeOwner): boolean {
 }
 
 /** Returns the services that mount a volume in any release that may still run. */
-export function servicesMounting(view: View, name: string) {
+export function listMountingServices(view: View, name: string) {
   return view.services
     .unsorted()
     .filter((service) => liveReleases(service).some(({ spec }) => listMounts(spec, name).length > 0))

@@ -12,7 +12,7 @@ import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 import { listVolumes } from './list.js'
-import { servicesMounting, type ListedVolume } from './of-stack.js'
+import { listMountingServices, type ListedVolume } from './of-stack.js'
 
 const volumesAtOnce = 4
 
@@ -28,16 +28,18 @@ export async function removeVolume(
 ): Promise<NodeVolumeList> {
   const { view } = await access.manager()
   const listed = await listVolumes(access, view, { names: [name] })
-  const all = listed.volumes.filter((volume) => volume.name === name && volume.absence !== 'node removed')
-  const volumes = all.filter((volume) => nodeId === undefined || volume.nodeId === nodeId)
+  const allCopies = listed.volumes.filter(
+    (volume) => volume.name === name && volume.absence !== 'node removed',
+  )
+  const volumes = allCopies.filter((volume) => nodeId === undefined || volume.nodeId === nodeId)
   if (volumes.length === 0) {
     const text = nodeId === undefined ? `no node has volume ${name}` : `this node has no volume ${name}`
     throw notFound('volume', name, [text, ...listed.warnings].join('; '))
   }
-  for (const copy of volumes) mustBeUnused(view, copy, all)
+  for (const copy of volumes) mustBeUnused(view, copy, allCopies)
   if (!dryRun) {
     const left = await deleteCopies(access, volumes, 'skep volume rm', (now, copy) =>
-      mustBeUnused(now, copy, all),
+      mustBeUnused(now, copy, allCopies),
     )
     if (left !== undefined)
       throw new SwarmError('Unavailable', `${left}: try again later`, { details: { kind: 'volume', name } })
@@ -46,17 +48,17 @@ export async function removeVolume(
 }
 
 /** @param allCopies the copies of this volume on all nodes. */
-function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume[]): void {
+function mustBeUnused(view: View, copy: ListedVolume, allCopies: readonly ListedVolume[]): void {
   const { name, hostname, containers } = copy
   const refusal = errorWithRemedies('Aborted')
   if (containers.length > 0)
     throw refusal`volume ${name} on ${hostname} is in use by container ${containers.join(', ')}: remove that first`
-  const services = servicesMounting(view, name)
+  const services = listMountingServices(view, name)
     .map(({ spec }) => spec.Name)
     .sort()
   if (services.length > 0 && findCopy(view, parseVolumeName(name), copy.nodeId)?.isNewer)
     throw refusal`volume ${name} on ${hostname} has newer files than those that the restored swarm has started on: ${otherStep('forget that copy', argv('skep volume forget', name, { '--node': copy.nodeId }))} first`
-  const usedCopies = all.filter(({ users }) => users.length > 0)
+  const usedCopies = allCopies.filter(({ users }) => users.length > 0)
   const chosenCopies = listCopies(view, parseVolumeName(name)).filter(isChosen)
   const dataNodeIds = new Set([...usedCopies, ...chosenCopies].map(({ nodeId }) => nodeId))
   // With another driver, all nodes may show the same files.
@@ -64,7 +66,7 @@ function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume
     driver === 'local' && dataNodeIds.size > 0 && !dataNodeIds.has(nodeId)
   if (services.length === 0 || isSpare(copy)) return
   const text = `volume ${name} on ${hostname} is in use by ${services.join(', ')}`
-  if (all.some(isSpare)) throw refusal`${text}: name an unused copy with ${option('node')}`
+  if (allCopies.some(isSpare)) throw refusal`${text}: name an unused copy with ${option('node')}`
   throw refusal`${text}: ${otherStep('remove those services', argv('skep down', ...services))} first`
 }
 
@@ -80,8 +82,8 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
   check: (view: View, copy: C) => void,
 ): Promise<string | undefined> {
   // The node's error may name the containers of other stacks.
-  const reasonOf = access.restriction ? () => 'it is in use, or the node has a fault' : errorText
-  async function obstacleTo(copy: C): Promise<string | undefined> {
+  const describeError = access.restriction ? () => 'it is in use, or the node has a fault' : errorText
+  async function tryToDelete(copy: C): Promise<string | undefined> {
     const { name, nodeId } = copy
     const { wholeView: view } = await access.manager()
     check(view, copy)
@@ -92,9 +94,9 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
     return access
       .getCallee(nodeId)
       .call(volumeCalls.remove, { name, keepsOthers }, { purpose })
-      .then(() => undefined, reasonOf)
+      .then(() => undefined, describeError)
   }
-  const obstacles = await Promise.all(mapLimit(copies, volumesAtOnce, obstacleTo))
+  const obstacles = await Promise.all(mapLimit(copies, volumesAtOnce, tryToDelete))
   const clauses: string[] = []
   for (const [index, { name, hostname }] of copies.entries()) {
     const obstacle = obstacles[index]

@@ -56,7 +56,7 @@ export function readDeploymentProgress(env: Env, manager: CallerManager, id: str
   return {
     ...toDeployment(deployment),
     ...(reached && { reached }),
-    ...(isLatest && { stack: stackAfter(env, manager, deployment) }),
+    ...(isLatest && { stack: describeStackProgress(env, manager, deployment) }),
   }
 }
 
@@ -75,7 +75,7 @@ function findReachedStage(
 }
 
 /** Describes how a stack is doing under its latest deployment. */
-function stackAfter(
+function describeStackProgress(
   env: Env,
   manager: CallerManager,
   deployment: Attempted,
@@ -103,7 +103,7 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   const { view } = manager
   const services = findStack(view, name)
   if (anyRelease)
-    return { ...summariseStack(manager, name), ...progressOfReplicas(env, manager, name, services) }
+    return { ...summariseStack(manager, name), ...describeReplicaProgress(env, manager, name, services) }
   const verdict = judgeStack(manager, name, services)
   return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
 }
@@ -127,7 +127,7 @@ export function readService(
   anyRelease: boolean,
 ): ProgressReport {
   const service = findService(manager.view, ref)
-  if (anyRelease) return progressOfReplicas(env, manager, service.id, [service])
+  if (anyRelease) return describeReplicaProgress(env, manager, service.id, [service])
   const verdict = judgeService(manager.view, service, manager.clock.nowMs())
   return buildProgressReport(env, manager, service.id, verdict, [service])
 }
@@ -136,11 +136,11 @@ export function readService(
 export function readRestart(env: Env, manager: CallerManager, ref: string): ProgressReport {
   const service = findService(manager.view, ref)
   const others = restartedWith(manager.view, [service]).filter(({ id }) => id !== service.id)
-  return progressOfReplicas(env, manager, service.id, [service, ...others])
+  return describeReplicaProgress(env, manager, service.id, [service, ...others])
 }
 
 /** Adds the last log lines of the failed task to a report's cause. Only a deployment's cause has them in the store. */
-export async function withLog<T extends ProgressReport>(
+export async function addLog<T extends ProgressReport>(
   env: Env,
   { logs }: CallerManager,
   report: T,
@@ -175,7 +175,7 @@ export async function untilRouted(
 
 const getName = ({ spec }: Service) => spec.Name
 
-function progressOfReplicas(
+function describeReplicaProgress(
   env: Env,
   manager: CallerManager,
   name: string,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SwarmError } from '../../../src/model/errors.js'
-import { moveResponse } from '../../../src/routes/local-volumes/index.js'
+import { describeMove } from '../../../src/routes/local-volumes/index.js'
 import { invented } from '../../lib/fakes/builds.js'
 import { loadBuild, type Patch } from './builds.js'
 import { failureOf, injectFault, history } from './failover-history.js'
@@ -73,7 +73,7 @@ async function actAtOnce(shop: FailoverShop, ...some: readonly Deed[]): Promise<
 history('a restore by hand waits out the lease, shows that, and ends with a new backup', async (shop) => {
   const { old } = await cutOff(shop)
   const { id } = await shop.restore()
-  const shown = () => moveResponse(shop.manager.view, id)
+  const shown = () => describeMove(shop.manager.view, id)
   await shop.until('the wait', () => shown().leaseEndsAt !== undefined)
   assert.deepEqual([shop.writers, shop.problems('move-stuck')], [[old], ''])
   assert.match(String(shown().warnings), /^db.1 loses what it wrote after \S+, until \S+ went down at \S+$/)
@@ -101,7 +101,7 @@ history(
     await shop.wait(10_000)
     assert.notEqual(shop.dataNode, old)
     assert.match(
-      String(moveResponse(shop.manager.view, id).warnings),
+      String(describeMove(shop.manager.view, id).warnings),
       /old task of db.1 may still run and write/,
     )
   },

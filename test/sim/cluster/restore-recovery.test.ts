@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
-import { moveResponse } from '../../../src/routes/local-volumes/index.js'
+import { describeMove } from '../../../src/routes/local-volumes/index.js'
 import { injectFault, history } from './failover-history.js'
 import { image, labels, target, type FailoverShop } from './failover-shop.js'
 import type { Machine } from './machine.js'
@@ -122,7 +122,7 @@ for (const rerunsJobs of [false, true]) {
       const stack = await new Stack(shop).start()
       await stack.deploy(2)
       const { id } = await shop.restore({ replica, rerunsJobs })
-      assert.match(String(moveResponse(shop.manager.view, id).warnings), /lacks the work of shop_migrate/)
+      assert.match(String(describeMove(shop.manager.view, id).warnings), /lacks the work of shop_migrate/)
       await shop.until('a start', () => stack.starts.includes(rerunsJobs ? 'migrate:2' : image))
       await injectFault(shop, 'kill', shop.cluster.leader ?? assert.fail())()
       const jobs = (await stack.recovery()).filter((one) => ![image, 'web:2'].includes(one))

@@ -6,7 +6,7 @@ import { latestClusterVersion } from '../../../src/model/cluster/cluster-version
 import { second } from '../../../src/model/text/duration.js'
 import { hasCode } from '../../../src/model/errors.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { moveResponse } from '../../../src/routes/local-volumes/index.js'
+import { describeMove } from '../../../src/routes/local-volumes/index.js'
 import { firstSeed } from '../seeds.js'
 import { delayMs, FailoverShop, image, labels, setBackupTarget } from './failover-shop.js'
 import * as program from './program.js'
@@ -386,7 +386,7 @@ async function move(scene: Scene): Promise<string> {
   const { control, view } = shop.manager
   const { id } = await control.moveVolume({ name: 'data', to: manager.name, replace: false })
   if (view.tasks.list().some(({ status }) => status.container?.volumes))
-    assert.match(String(moveResponse(view, id).warnings), /^db.1 loses its files in \/files/)
+    assert.match(String(describeMove(view, id).warnings), /^db.1 loses its files in \/files/)
   await shop.until('the move', () => shop.moves[0]?.state === 'done')
   await shop.wait(15_000)
   const end = await startIfDown(scene)

@@ -1,7 +1,7 @@
 // Code outside the orchestrator must know that a slot may run an earlier release than its service's spec.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { specsOfStack } from '../../../../src/routes/local-volumes/of-stack.js'
+import { listStackSpecs } from '../../../../src/routes/local-volumes/of-stack.js'
 import { fails } from '../orchestrator/shop.js'
 import { holdBack, openStack, service } from './stack.js'
 
@@ -47,7 +47,9 @@ test("a stack's volumes include those of the release that runs", async (t) => {
   await holdBack(shop, (tag) =>
     service(`web:${tag}`, tag === 1 ? { Labels, TaskTemplate: { ContainerSpec: { Mounts } } } : {}),
   )
-  assert.ok(specsOfStack(shop.h.store.view, 'shop').some((spec) => spec.TaskTemplate?.ContainerSpec?.Mounts))
+  assert.ok(
+    listStackSpecs(shop.h.store.view, 'shop').some((spec) => spec.TaskTemplate?.ContainerSpec?.Mounts),
+  )
 })
 
 test('a start waits for the node with the anonymous volume of the release that it starts', async (t) => {
