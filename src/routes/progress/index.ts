@@ -48,7 +48,7 @@ function awaitProgress<T extends ProgressReport>(
     const readers = await loadReaders()
     const report = read(readers, manager)
     await readers.untilRouted(context, manager, report)
-    return readers.withLog(context.env, manager, report)
+    return readers.addLog(context.env, manager, report)
   })
 }
 
