@@ -214,7 +214,7 @@ const SessionSchema = Type.Object({
   reconnectSpreadMs: Type.Optional(Type.Number({ minimum: 0, maximum: 10_000 })),
   /** The cluster's root certificates in PEM. */
   rootCaPem: Type.String(),
-  /** The use of its disk above which the node removes images. Absent if it must not. */
+  /** The disk usage above which the node removes images. Absent if cleanup is off. */
   cleanAbovePercent: Type.Optional(Type.Number()),
 })
 export type SessionMessage = Static<typeof SessionSchema>

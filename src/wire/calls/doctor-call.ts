@@ -13,6 +13,6 @@ export const doctorCall = defineNodeCall({
       fix: Type.String(),
     }),
   ),
-  // The time must be longer than a node takes to run all its checks.
+  // The timeout must allow the node to run all its checks.
   limits: { requestBytes: kilobytes, replyBytes: 256 * kilobytes, timeoutMs: 15_000, perPeer: 2 },
 })

@@ -5,7 +5,7 @@ import type { Node } from '../../model/objects.js'
 import type { CalleeOf } from '../rpc/index.js'
 import { volumeCalls } from './volume-calls.js'
 
-/** Asks a node about volumes and paths. Resolves with the facts in the same order, or undefined without an answer. */
+/** Asks a node about volumes and paths. Resolves with the facts in the same order, or undefined if it does not reply. */
 export type InspectData = (
   node: Node,
   names: readonly VolumeName[],
@@ -26,7 +26,7 @@ export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
   }
 }
 
-/** Has a node write into the marker of a directory that it is an old copy. @throws if the node does not answer. */
+/** Makes a node record in a directory's marker that it is an old copy. @throws if the node does not reply. */
 export type MarkOld = (node: Node, name: VolumeName, oldSinceMs: number) => Promise<unknown>
 
 export function markThrough(getCallee: CalleeOf): MarkOld {

@@ -78,7 +78,7 @@ export const certificateCall = defineCall({
   servedBy: 'manager',
   request: CertificateRequestSchema,
   reply: IssuedCertificateSchema,
-  // The time suffices for the leader to try two external CAs. Many nodes may join from behind one address.
+  // The timeout allows the leader to try two external CAs. Many nodes may join from behind one address.
   limits: { requestBytes: 16 * kilobytes, replyBytes: megabytes, timeoutMs: 15_000, perPeer: 256 },
 })
 
@@ -136,7 +136,7 @@ export const tunnelCall = defineCall({
   servedBy: 'manager',
   request: TunnelRequestSchema,
   reply: Nothing,
-  // The time is short, because the caller asks again, possibly a new leader.
+  // The timeout is short, because the caller asks again, possibly a new leader.
   limits: { ...small, requestBytes: 64 * kilobytes, timeoutMs: 2000, perPeer: 128 },
 })
 
@@ -154,7 +154,7 @@ export const writeCall = defineCall({
     localNetworks: Type.Record(Type.String(), Type.String()),
   }),
   reply: Type.Object({ result: Type.Optional(Type.Unknown()) }),
-  // The time equals the limit for a client's request.
+  // The timeout equals that of a client's request.
   limits: {
     requestBytes: 8 * megabytes,
     replyBytes: maxManagerMessageBytes,
@@ -175,7 +175,7 @@ export const logsCall = defineCall({
     isRestricted: Type.Optional(Type.Boolean()),
   }),
   reply: Nothing,
-  // The time is short, because the leader may change after an election timeout.
+  // The timeout is short, because the leader may change after an election timeout.
   limits: { requestBytes: 8 * megabytes, replyBytes: kilobytes, timeoutMs: 2000, perPeer: 4096 },
   streams: { output: true, stallMs: Infinity, chunkBytes: maxManagerMessageBytes },
 })

@@ -3,7 +3,7 @@ import { TaskAssignmentSchema } from '../messages.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 /**
- * Has a node prepare a task that is not in the store, and remove its container again. The node keeps the image. The call
+ * Makes a node prepare a task that is not in the store, and remove its container again. The node keeps the image. The call
  * fails with FailedPrecondition if the node would refuse such a task. It is safe to retry.
  */
 export const preflightCall = defineNodeCall({

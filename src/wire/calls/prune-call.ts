@@ -10,12 +10,12 @@ const PruneReportSchema = Type.Object({
   usedPercent: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
   /** A name of each image. */
   images: Type.Array(Type.String({ maxLength: 512 })),
-  /** The built images that go from Skep's own data. */
+  /** The built images that are removed from Skep's own data. */
   builds: Type.Array(DigestSchema),
   /** The size of all built images in Skep's own data, before the removal. */
   storedBytes: Amount,
   containers: Amount,
-  /** Measured after a removal. For a dry run, the size of the layers that each image has alone. */
+  /** Measured after a removal. For a dry run, the size of the images' unshared layers. */
   freedBytes: Type.Optional(Amount),
   /** Sizes of what Skep never removes. Absent if the engine is too slow to add them up. */
   kept: Type.Optional(Type.Object({ volumeBytes: Amount, buildCacheBytes: Amount })),

@@ -46,7 +46,7 @@ const moveLimits = {
   requestBytes: 512 * kilobytes,
   replyBytes: kilobytes,
   timeoutMs: 60 * 60_000,
-  // Far more than one stack can use, so that it leaves room for the others.
+  // Far more than one stack can use, so that one stack cannot block the others.
   perPeer: 64,
 }
 const stallMs = 5 * 60_000
@@ -55,7 +55,7 @@ const stallMs = 5 * 60_000
 export const volumeCalls = {
   list: defineNodeCall({
     name: 'list-volumes',
-    // `paths` have the node's data. It also lists the files that a move or restore has set aside beside them.
+    // `paths` are the node's data directories. The reply also lists the files that a move or restore has set aside beside them.
     request: Type.Object({
       paths: Type.Array(Type.String()),
       skipSizes: Type.Boolean(),
@@ -63,7 +63,7 @@ export const volumeCalls = {
       names: Type.Optional(Type.Array(Type.String())),
     }),
     reply: Type.Array(NodeVolumeSchema),
-    // The time must be longer than a node takes to measure its volumes.
+    // The timeout must allow the node to measure its volumes.
     limits: { requestBytes: megabytes, replyBytes: 2 * megabytes, timeoutMs: 25_000, perPeer: 2 },
   }),
   inspect: defineNodeCall({
@@ -87,7 +87,7 @@ export const volumeCalls = {
   }),
   remove: defineNodeCall({
     name: 'remove-volume',
-    // `keepsOthers` spares the anonymous volumes of the stopped containers that must go first.
+    // `keepsOthers` spares the anonymous volumes of the stopped containers that must be removed first.
     request: Type.Object({ name: Name, keepsOthers: Type.Boolean() }),
     reply: Nothing,
     limits: { requestBytes: 8 * kilobytes, replyBytes: kilobytes, timeoutMs: 600_000, perPeer: 8 },

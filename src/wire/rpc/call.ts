@@ -10,7 +10,7 @@ interface CallLimits {
   /** The largest request and the largest reply, as JSON. */
   readonly requestBytes: number
   readonly replyBytes: number
-  /** How long a caller waits for the reply. Each chunk of input starts this time again. */
+  /** How long a caller waits for the reply. Each chunk of input restarts this timeout. */
   readonly timeoutMs: number
   /** How many of these calls run at once between two nodes. Further ones wait. */
   readonly perPeer: number
@@ -20,7 +20,7 @@ interface CallLimits {
 export interface CallStreams {
   readonly input?: true
   readonly output?: true
-  /** The call fails if a stream stands still for this long. `Infinity` suits a stream that an API client controls. */
+  /** The call fails if a stream stalls for this long. `Infinity` suits a stream that an API client controls. */
   readonly stallMs: number
   /** A chunk up to this size arrives whole, and a larger one in pieces. Default: 256 KB. */
   readonly chunkBytes?: number

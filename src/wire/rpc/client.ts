@@ -63,7 +63,7 @@ export interface CallOptions {
   readonly origin?: Origin
 }
 
-/** Makes calls to one node. Both methods throw the `SwarmError` that the node's `CallPeer` words. */
+/** Makes calls to one node. Both methods throw the `SwarmError` that the node's `CallPeer` returns. */
 export interface Callee {
   call<Request extends TSchema, Reply extends TSchema>(
     call: Call<Request, Reply>,
@@ -81,7 +81,7 @@ export interface Callee {
   ): Promise<{ readonly reply: Spec<Reply>; readonly output: Readable }>
 }
 
-/** Returns the means for a manager to call a node. */
+/** Returns the `Callee` through which a manager calls a node. */
 export type CalleeOf = (nodeId: string) => Callee
 
 /** The limit of concurrent TLS handshakes with a peer that keeps connections. */
