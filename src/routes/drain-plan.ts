@@ -8,12 +8,25 @@ import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { fullVisibility } from '../model/access/visibility.js'
 import { SwarmError, wrongState } from '../model/errors.js'
-import { listTaskMounts, isCurrent, isTemplate, parseVolumeName, replicaName, volumeKey } from '../model/volumes/local-volumes.js'
+import {
+  listTaskMounts,
+  isCurrent,
+  isTemplate,
+  parseVolumeName,
+  replicaName,
+  volumeKey,
+} from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import { acceptsTasks } from '../model/nodes/node-absence.js'
 import { getHostname, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { argv, inline } from '../model/text/shell.js'
-import { isActiveTask, isAssigned, isLive, runsAsDesired, runsOnlyOnce } from '../model/tasks/task-predicates.js'
+import {
+  isActiveTask,
+  isAssigned,
+  isLive,
+  runsAsDesired,
+  runsOnlyOnce,
+} from '../model/tasks/task-predicates.js'
 import { TaskState } from '../model/tasks/task-state.js'
 import { findCopy, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
@@ -245,7 +258,7 @@ export class DrainPlanner {
       const isOnNode = task.status.data?.localMounts?.includes(mount.index)
       if (isOnNode && !isDeclaredScratch({ Labels }, mount.target)) names.push(volumeKey(mount))
     }
-    for (const target of anonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]))
+    for (const target of listAnonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]))
       names.push(`the anonymous volume at ${target}`)
     return names.map((name) => `${name} is on ${getHostname(this.#node)}`)
   }

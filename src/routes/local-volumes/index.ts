@@ -3,8 +3,20 @@ import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { formatSecond, toMarker } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
-import { getHostname, type Node, type DataMarker, type RestoreRecovery, type Task, type VolumeMove } from '../../model/objects.js'
+import {
+  parseVolumeName,
+  replicaName,
+  volumeKey,
+  type VolumeName,
+} from '../../model/volumes/local-volumes.js'
+import {
+  getHostname,
+  type Node,
+  type DataMarker,
+  type RestoreRecovery,
+  type Task,
+  type VolumeMove,
+} from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
@@ -180,7 +192,7 @@ function listWaitingReplicas(
 function warnOfAnonymousVolumes(view: View, tasks: readonly Task[]): string[] {
   const warnings = new Set<string>()
   for (const task of tasks) {
-    for (const target of anonymousTargets(declaringSpec(view, task), [task]))
+    for (const target of listAnonymousTargets(declaringSpec(view, task), [task]))
       warnings.add(`${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`)
   }
   return [...warnings]
@@ -195,7 +207,7 @@ function describeRestore(view: View, move: VolumeMove) {
     .by('replica', restore.replica ?? '')
     .filter((copy) => isMissing(view, copy) && !volumes.includes(copy.source))
     .map(({ source }) => source)
-  const leaseEnds = sourceCopies(view, move)
+  const leaseEnds = listSourceCopies(view, move)
     .filter(isLeased)
     .map(({ lease }) => lease?.endsAtMs)
     .filter((endsAtMs) => endsAtMs !== undefined)

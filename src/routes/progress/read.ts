@@ -10,7 +10,14 @@ import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
-import { listDeployedServices, listDeployments, findAttempt, findOpenDeployment, findLastGoodDeployment, type Attempted } from '../../manager/policy/deployments.js'
+import {
+  listDeployedServices,
+  listDeployments,
+  findAttempt,
+  findOpenDeployment,
+  findLastGoodDeployment,
+  type Attempted,
+} from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
