@@ -81,7 +81,8 @@ export function parseMountGrant(value: string) {
 
 /** Returns the values of one kind among grants such as `port=443`. */
 export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
-  return grants.flatMap((grant) => (grant.startsWith(`${kind}=`) ? grant.slice(kind.length + 1) : []))
+  const prefix = `${kind}=`
+  return grants.filter((grant) => grant.startsWith(prefix)).map((grant) => grant.slice(prefix.length))
 }
 
 /** Whether a name starts with `STACK_`, the prefix that Compose gives to a stack's objects. */

@@ -35,7 +35,8 @@ export const anyText = (expected: string): LabelParser<string> => ({ expected, p
 
 /** Parses a Go duration into milliseconds. The limits are durations too. */
 export function duration(least: string, most?: string): LabelParser<number> {
-  const [leastMs, mostMs] = [parseDurationMs(least), most === undefined ? Infinity : parseDurationMs(most)]
+  const leastMs = parseDurationMs(least)
+  const mostMs = most === undefined ? Infinity : parseDurationMs(most)
   return {
     expected: `a duration ${most === undefined ? `of at least ${least}` : `from ${least} to ${most}`}, such as 10m`,
     parse(text) {
@@ -71,29 +72,36 @@ export const listenAddress: LabelParser<{ readonly host: string; readonly port: 
   expected: 'a port with an optional IP address (:2376, 10.0.0.1:2376, [::]:2376)',
   parse(text) {
     const [, ipv6, ipv4 = '', digits] = /^(?:\[(.+)\]|([\d.]*)):(\d{1,5})$/.exec(text) ?? []
-    const [host, port] = [ipv6 ?? ipv4, Number(digits)]
-    return port > 0 && port < 65_536 && (host === '' || parseIp(host)) ? { host, port } : undefined
+    const host = ipv6 ?? ipv4
+    const port = Number(digits)
+    const isValidPort = port > 0 && port < 65_536
+    return isValidPort && (host === '' || parseIp(host)) ? { host, port } : undefined
   },
 }
 
 export const hostNames: LabelParser<readonly string[]> = {
   expected: 'host names or IP addresses, comma-separated',
-  parse: commaList((name) =>
-    (parseIp(name) ?? /^[a-z\d-]+(\.[a-z\d-]+)*$/i.test(name)) ? name.toLowerCase() : undefined,
-  ),
+  parse: commaList((name) => {
+    const isValid = parseIp(name) !== undefined || /^[a-z\d-]+(\.[a-z\d-]+)*$/i.test(name)
+    return isValid ? name.toLowerCase() : undefined
+  }),
 }
 
 export const percentOrOff: LabelParser<number | 'off'> = {
   expected: '1% to 99%, or off',
-  parse: (text) => (text === 'off' ? text : /^[1-9]\d?%$/.test(text) ? Number.parseInt(text) : undefined),
+  parse(text) {
+    if (text === 'off') return text
+    return /^[1-9]\d?%$/.test(text) ? Number.parseInt(text) : undefined
+  },
 }
 
 /** Parses a size in bytes. `off` is 0. */
 export const sizeOrOff: LabelParser<number> = {
   expected: 'off or a size of at least 1m, such as 100m or 2g',
   parse(text) {
+    if (text === 'off') return 0
     const bytes = parseBytes(text) ?? 0
-    return text === 'off' ? 0 : bytes >= 2 ** 20 ? bytes : undefined
+    return bytes >= 2 ** 20 ? bytes : undefined
   },
 }
 

@@ -3,17 +3,15 @@ import type { Platform } from '../spec/index.js'
 
 /** Whether the node's OS and architecture match one of `platforms`. An empty OS or architecture is a wildcard. */
 export function hasPlatform(node: Node, platforms: readonly Platform[]): boolean {
-  const own = node.description?.Platform
-  if (own === undefined) return false
-  const architecture = normalArchitecture(own.Architecture ?? '')
-  return platforms.some(
-    ({ Architecture = '', OS = '' }) =>
-      (Architecture === '' ||
-        normalArchitecture(Architecture) === architecture ||
-        // Nodes report the kernel's name for 32-bit ARM, such as `armv7l`.
-        (Architecture === 'arm' && architecture.startsWith('armv'))) &&
-      (OS === '' || OS === own.OS),
-  )
+  const nodePlatform = node.description?.Platform
+  if (nodePlatform === undefined) return false
+  const architecture = normalArchitecture(nodePlatform.Architecture ?? '')
+  return platforms.some(({ Architecture = '', OS = '' }) => {
+    if (OS !== '' && OS !== nodePlatform.OS) return false
+    if (Architecture === '' || normalArchitecture(Architecture) === architecture) return true
+    // Nodes report the kernel's name for 32-bit ARM, such as `armv7l`.
+    return Architecture === 'arm' && architecture.startsWith('armv')
+  })
 }
 
 /** Returns the name that images use for an architecture, such as `amd64` for `x86_64`. */

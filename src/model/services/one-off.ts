@@ -54,11 +54,8 @@ export function oneOffSpec(
   { suffix, slot, changes }: OneOff,
 ): WithName<ServiceSpec> {
   const { spec } = service
-  const {
-    Name = '',
-    Labels,
-    TaskTemplate = {},
-  } = withDeclared(spec, 'scratch', isGlobal(spec) ? ['all'] : [])
+  const labelled = withDeclared(spec, 'scratch', isGlobal(spec) ? ['all'] : [])
+  const { Name = '', Labels, TaskTemplate = {} } = labelled
   const { Hostname: _dnsName, Mounts = [], Env = [], ...container } = TaskTemplate.ContainerSpec ?? {}
   const variables = new Map([...Env, ...(changes.Env ?? [])].map((entry) => [entry.split('=')[0], entry]))
   const ending = `-run-${suffix}`

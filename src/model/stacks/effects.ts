@@ -70,5 +70,6 @@ function actionText({ started, restarted, stopped, runsAgain, downtime }: Servic
     .join(' and ')
   if (downtime === 'temporary') return `${steps}, and is down meanwhile`
   if (downtime === 'if-memory-is-short') return `${steps} without downtime, unless memory is short`
-  return restarted > 0 ? `${steps} without downtime` : steps || 'starts and stops no replica'
+  if (restarted > 0) return `${steps} without downtime`
+  return steps || 'starts and stops no replica'
 }

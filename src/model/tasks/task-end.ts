@@ -14,7 +14,9 @@ export function howItEnded({ status }: Task, node: Node | undefined): string {
   return endWords(end, node && ` on ${getHostname(node)}`)
 }
 
-/** The text of a cause begins with a verb if a task is to blame. */
+/**
+ * Prefixes a cause with its service. There is no colon if a task is to blame, because the text then starts with a verb.
+ */
 export const causeSentence = ({
   serviceName,
   text,
@@ -35,5 +37,6 @@ export function endWords({ state, error = '', failure, exitCode = 0 }: TaskEnd, 
   const detail = error.replace(dockersWords, '').replace(/^(?=\S)/, ': ')
   if (neverStarted(state, failure)) return `could not start${onNode}${detail}`
   if (failure === 'unhealthy') return `failed its health check${onNode}${detail}`
-  return `${exitCode > 0 ? `exited with code ${exitCode}` : 'failed'}${onNode}${detail}`
+  const outcome = exitCode > 0 ? `exited with code ${exitCode}` : 'failed'
+  return `${outcome}${onNode}${detail}`
 }

@@ -70,9 +70,10 @@ export function commonVolumeKeys(spec: ServiceSpec): readonly string[] {
 
 /** Adds container paths, or `all`, to one of the two labels. */
 export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readonly string[]): ServiceSpec {
+  if (targets.length === 0) return spec
   const name = `skep.${kind}` as const
-  const all = new Set([...(readValidLabel(spec.Labels, name) ?? []), ...targets])
-  return targets.length === 0 ? spec : { ...spec, Labels: { ...spec.Labels, [name]: [...all].join() } }
+  const declared = new Set([...(readValidLabel(spec.Labels, name) ?? []), ...targets])
+  return { ...spec, Labels: { ...spec.Labels, [name]: [...declared].join() } }
 }
 
 /**
@@ -84,8 +85,8 @@ export function scratchLabel(
   mounts: readonly Pick<LocalMount, 'target'>[],
 ): string | undefined {
   const targets = mounts.map(({ target }) => target)
-  const freed = withDeclared(spec, 'scratch', targets)
-  const works =
-    targets.length > 0 && targets.every((target) => !target.includes(',') && isDeclaredScratch(freed, target))
-  return works ? `skep.scratch=${freed.Labels?.['skep.scratch']}` : undefined
+  if (targets.length === 0) return undefined
+  const labelled = withDeclared(spec, 'scratch', targets)
+  const namesAll = targets.every((target) => !target.includes(',') && isDeclaredScratch(labelled, target))
+  return namesAll ? `skep.scratch=${labelled.Labels?.['skep.scratch']}` : undefined
 }
