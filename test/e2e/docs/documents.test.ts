@@ -157,7 +157,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     'mkdir /opt/skep',
     'npm install',
   ],
-  'e2e/docs/tutorial': ['skep host'],
+  'e2e/hosts/add-upgrade': ['skep host'],
   'needs two swarms': ['for file in secrets/*'],
   'needs Docker in swarm mode': [
     'docker service create --detach --name save-secrets',

@@ -11,7 +11,7 @@ import { skep } from '../../lib/clients/skep-cli.js'
 const facts = `user=root isInGroup=true sudo=needless hostname=one init=systemd format=deb architecture=amd64 release=1.0.0 engine=inactive socket=on
   state=active nodeId=n1 isManager=true sshAddress= routeAddress= hasManagerIp= firewall= hasWireGuard=`
 
-/** Stands in for the host. `e2e/docs/tutorial` upgrades real ones. */
+/** Stands in for the host. `e2e/hosts/add-upgrade` upgrades real ones. */
 const ssh = (directory: string) => `#!/bin/sh
 case "$*" in
   *user=* | *hostname=*) printf '%s\\n' ${facts.replace('\n', '')} ;;
