@@ -5,7 +5,7 @@ const third = '-H ssh://admin@10.201.0.3'
 const hello = 'COMPOSE_FILE=examples/hello/compose.yaml'
 
 /**
- * Each command that talks to a daemon, with a part of its output. `tutorial.test.ts` runs them in this order, over SSH,
+ * Each command that talks to a daemon, with a part of its output. `tutorial.soak.test.ts` runs them in this order, over SSH,
  * after the tutorial's own commands. The third host forbids forwarding.
  */
 export const sshCommands: readonly (readonly [line: string, output: RegExp])[] = [

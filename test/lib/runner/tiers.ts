@@ -63,7 +63,6 @@ const firstPaths = [
   'e2e/cluster/workers.',
   'unit/',
   'e2e/docs/promises/',
-  'e2e/docs/tutorial',
   'e2e/apps/',
   'e2e/network/isolation/',
   'e2e/dashboard/dashboard.',
