@@ -212,19 +212,18 @@ class Allocator implements Loop {
   }
 
   #onService({ id, before, after }: TableChange<'services'>): void {
-    const isComplete = before === undefined && after?.endpoint !== undefined
     if (after === undefined) {
       this.#forget('services', id)
       if (before !== undefined) this.#allocation.rememberVirtualIps(before)
       this.#allocation.removeService(id)
       this.#retry('services')
-    } else if (
-      (before?.spec !== after.spec ||
-        before.good !== after.good ||
-        before.slotReleases !== after.slotReleases) &&
-      !isComplete
-    )
-      this.#dirty.services.add(id)
+      return
+    }
+    // `completeService` has already allocated this new service.
+    if (before === undefined && after.endpoint !== undefined) return
+    const hasOtherReleases =
+      before?.spec !== after.spec || before.good !== after.good || before.slotReleases !== after.slotReleases
+    if (hasOtherReleases) this.#dirty.services.add(id)
   }
 
   #onTask(id: string, task: Task | undefined): void {
@@ -295,7 +294,9 @@ class Allocator implements Loop {
         }
         this.#retryFreed()
       }
-      work.update(queue, batch, write, (isCommitted) => (this.#mustRestart ||= !isCommitted))
+      work.update(queue, batch, write, (isCommitted) => {
+        if (!isCommitted) this.#mustRestart = true
+      })
     }
     return ids.length
   }
@@ -351,14 +352,15 @@ class Allocator implements Loop {
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
-    const slotReleases = listPortsInUse(service)
-    const isRequested = (port: PortConfig) =>
-      tx.services
-        .by('publishedPort', publishedText(port))
-        .flatMap((other) => (other.id === id ? [] : (other.spec.EndpointSpec?.Ports ?? [])))
-        .some((wanted) => isIngress(wanted) && publishedText(wanted) === publishedText(port))
+    const inUse = listPortsInUse(service)
+    function isRequested(port: PortConfig): boolean {
+      const key = publishedText(port)
+      const others = tx.services.by('publishedPort', key).filter((other) => other.id !== id)
+      const requested = others.flatMap(({ spec }) => spec.EndpointSpec?.Ports ?? [])
+      return requested.some((wanted) => isIngress(wanted) && publishedText(wanted) === key)
+    }
     const ports = endpoint.ports.filter(
-      (port) => slotReleases.includes(port) || !isIngress(port) || !isRequested(port),
+      (port) => inUse.includes(port) || !isIngress(port) || !isRequested(port),
     )
     if (ports.length === endpoint.ports.length) return
     this.#allocation.keepPorts(id, ports)

@@ -248,9 +248,9 @@ function listRequestedConfigs({ spec }: Network) {
     config,
   }))
   return families.flatMap((family) => {
-    const own = given.filter((range) => range.family === family)
+    const configs = given.filter((range) => range.family === family)
     const isEnabled = family === 4 || spec.EnableIPv6 === true
-    return own.length === 0 && isEnabled ? [{ family, config: {} }] : own
+    return configs.length === 0 && isEnabled ? [{ family, config: {} }] : configs
   })
 }
 
@@ -266,20 +266,24 @@ function findFirstFree(pools: readonly AddressPool[]): string | undefined {
 }
 
 function takeGiven(pools: readonly AddressPool[], address: IpAddress): string | undefined {
-  // Ranges can share a subnet, and only the one that holds the address can reserve it.
-  const own = pools.filter((pool) => pool.isFree(address))
-  return [...own, ...pools].find((pool) => pool.take(address))?.format(address)
+  // Several ranges can share a subnet. Try the one that contains the address first, so that it reserves the address.
+  const containing = pools.filter((pool) => pool.isFree(address))
+  for (const pool of [...containing, ...pools]) {
+    if (pool.take(address)) return pool.format(address)
+  }
+  return undefined
 }
 
 function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPool): string {
   const requested = parseIp(Gateway ?? '')
-  const address = requested ?? pool.next()
-  if (address !== undefined && (requested === undefined || pool.take(requested))) return formatIp(address)
-  const reason =
-    requested === undefined
-      ? `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`
-      : `gateway ${Gateway} is not available`
-  throw networkError(network, reason)
+  if (requested !== undefined) {
+    if (!pool.take(requested)) throw networkError(network, `gateway ${Gateway} is not available`)
+    return formatIp(requested)
+  }
+  const address = pool.next()
+  if (address === undefined)
+    throw networkError(network, `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`)
+  return formatIp(address)
 }
 
 /** Parses an address with or without a prefix length: `10.0.1.2/24` or `10.0.1.2`. */

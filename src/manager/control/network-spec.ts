@@ -109,7 +109,9 @@ function validateOverlay({ IPAM, Options }: NetworkSpec): void {
   const mtu = Options?.[mtuOption]
   if (mtu !== undefined && !(/^\d+$/.test(mtu) && Number(mtu) >= minMtu && Number(mtu) <= maxMtu))
     throw badSpec(`option ${mtuOption}: ${JSON.stringify(mtu)} is no MTU from ${minMtu} to ${maxMtu}`)
-  for (const id of (Options?.[vxlanIdsOption] || undefined)?.split(',') ?? []) {
+  const vxlanIds = Options?.[vxlanIdsOption]
+  if (!vxlanIds) return
+  for (const id of vxlanIds.split(',')) {
     if (!/^\d+$/.test(id) || Number(id) < 1 || Number(id) > lastVxlanId)
       throw badSpec(`option ${vxlanIdsOption}: ${JSON.stringify(id)} is no VXLAN id from 1 to ${lastVxlanId}`)
   }
@@ -135,16 +137,18 @@ function findIpamFaults({
 }: IPAMConfig): string[] {
   const subnet = parseIpSubnet(Subnet)
   if (subnet === undefined) return [`invalid subnet ${Subnet}: invalid CIDR block notation`]
-  const inSubnet = [
-    [`subnet ${Subnet}`, boundaryFault(Subnet, subnet)],
-    [`ip-range ${IPRange}`, IPRange === '' ? undefined : rangeFault(IPRange, subnet)],
-    [`gateway ${Gateway}`, Gateway === '' ? undefined : addressFault(Gateway, subnet)],
-    ...Object.entries(AuxiliaryAddresses).map(([name, address]) => [
-      `auxiliary address ${name}`,
-      address === '' ? undefined : addressFault(address, subnet),
-    ]),
-  ]
-  return inSubnet.flatMap(([what, fault]) => (fault === undefined ? [] : [`invalid ${what}: ${fault}`]))
+
+  const faults: string[] = []
+  function report(what: string, fault: string | undefined): void {
+    if (fault !== undefined) faults.push(`invalid ${what}: ${fault}`)
+  }
+  report(`subnet ${Subnet}`, boundaryFault(Subnet, subnet))
+  if (IPRange !== '') report(`ip-range ${IPRange}`, rangeFault(IPRange, subnet))
+  if (Gateway !== '') report(`gateway ${Gateway}`, addressFault(Gateway, subnet))
+  for (const [name, address] of Object.entries(AuxiliaryAddresses)) {
+    if (address !== '') report(`auxiliary address ${name}`, addressFault(address, subnet))
+  }
+  return faults
 }
 
 /** Returns an error message if the CIDR has host bits set, as in `10.0.0.5/24`. */

@@ -3,6 +3,7 @@ import { foreignService, foreignTask, seesTask } from '../../model/access/visibi
 import { SwarmError, clusterError, badRequest } from '../../model/errors.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, type Network, type Service } from '../../model/objects.js'
+import type { Task } from '../../model/objects/task.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { NetworkSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -98,13 +99,11 @@ export function obstacleToRemoval(
   const [service] = servicesNeeding(tx, 'network', id)
   if (service !== undefined) return `network ${id} is in use by ${describeService(service)}`
   // Ignores tasks of removed services. They are about to stop, even if their desired state does not show it yet.
+  const isOfRemovedService = ({ serviceId }: Task) =>
+    serviceId !== undefined && tx.services.get(serviceId) === undefined
   const task = tx.tasks
     .by('network', id)
-    .find(
-      (user) =>
-        isLive(user) &&
-        !isDead(user) &&
-        (user.serviceId === undefined || tx.services.get(user.serviceId) !== undefined),
-    )
-  return task && `network ${id} is in use by ${seesTask(visibility, task) ? `task ${task.id}` : foreignTask}`
+    .find((user) => isLive(user) && !isDead(user) && !isOfRemovedService(user))
+  if (task === undefined) return undefined
+  return `network ${id} is in use by ${seesTask(visibility, task) ? `task ${task.id}` : foreignTask}`
 }

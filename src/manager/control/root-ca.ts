@@ -33,9 +33,11 @@ interface NextRoot {
  */
 export function externalCaUrls(config: CAConfig | undefined, currentPem: string, certPem: string): string[] {
   const requested = normalizePem(certPem)
-  return (config?.ExternalCAs ?? []).flatMap(({ CACert: own = '', URL: url }) =>
-    url !== undefined && normalizePem(own === '' ? currentPem : own) === requested ? [url] : [],
-  )
+  const urls: string[] = []
+  for (const { CACert, URL: url } of config?.ExternalCAs ?? []) {
+    if (url !== undefined && normalizePem(CACert || currentPem) === requested) urls.push(url)
+  }
+  return urls
 }
 
 /**

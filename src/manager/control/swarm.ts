@@ -58,7 +58,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** Some clients build a new spec without `Labels`, for example to rotate a token. That must not end the encryption. */
+/** Some clients build a new spec without `Labels`, for example to rotate a token. That must not turn encryption off. */
 function keepEncryption(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
   if (sent.Labels !== undefined || !wantsEncryption(cluster)) return sent
   return { ...sent, Labels: { 'skep.encrypt': 'on' } }

@@ -6,7 +6,9 @@ import type { TableName, Tables } from '../../model/objects.js'
 import type { Change, Tx } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
 
-/** Passes changes to a loop. If the loop throws, it later gets all that it has missed of the object as one change. */
+/**
+ * Passes changes to a loop. If the loop throws, the object's missed changes are merged into one and delivered later.
+ */
 export class ChangeDelivery {
   readonly #env: Env
   readonly #onChange: (change: Change) => void

@@ -12,25 +12,31 @@ export interface Subject {
 
 /** Finds the object behind a key, which is an ID or a `keyOfSlot`. A service stands for its slots, tasks and data. */
 export function findSubject(view: View, key: string): Subject | undefined {
-  const [id = ''] = key.split('/')
-  const copy = view.localVolumes.get(key)
-  const replica = copy?.users[0] ?? (parseSlot(key) === undefined ? undefined : key)
-  const service =
-    replica === undefined
-      ? view.services.get(view.tasks.get(id)?.serviceId ?? id)
-      : view.services.by('name', parseServiceName(replica).toLowerCase())[0]
+  const service = findOwningService(view, key)
   if (service !== undefined) return { id: service.id, name: `service ${service.spec.Name}`, service }
+
   const node = view.nodes.get(key)
-  const [kind, name] =
-    Object.entries({
-      node: node && getHostname(node),
-      deployment: view.deployments.get(key)?.id,
-      task: view.tasks.get(key)?.id,
-      network: view.networks.get(key)?.spec.Name,
-      volume: view.volumes.get(key)?.spec.Name ?? copy?.source,
-      image: view.localImages.get(key)?.id,
-      'the move of': view.volumeMoves.get(key)?.volumes.join(', '),
-      'the certificate of': view.certificates.get(key)?.id,
-    }).find(([, found]) => found !== undefined) ?? []
-  return name === undefined ? undefined : { id: key, name: `${kind} ${name}` }
+  const namesByKind = {
+    node: node && getHostname(node),
+    deployment: view.deployments.get(key)?.id,
+    task: view.tasks.get(key)?.id,
+    network: view.networks.get(key)?.spec.Name,
+    volume: view.volumes.get(key)?.spec.Name ?? view.localVolumes.get(key)?.source,
+    image: view.localImages.get(key)?.id,
+    'the move of': view.volumeMoves.get(key)?.volumes.join(', '),
+    'the certificate of': view.certificates.get(key)?.id,
+  }
+  for (const [kind, name] of Object.entries(namesByKind)) {
+    if (name !== undefined) return { id: key, name: `${kind} ${name}` }
+  }
+  return undefined
+}
+
+function findOwningService(view: View, key: string): Service | undefined {
+  // The key is the ID of a local volume, or the name of a replica, such as `db.1`.
+  const replica = view.localVolumes.get(key)?.users[0] ?? (parseSlot(key) === undefined ? undefined : key)
+  if (replica !== undefined) return view.services.by('name', parseServiceName(replica).toLowerCase())[0]
+  // The key is, or starts with, the ID of a task or a service.
+  const [id = ''] = key.split('/')
+  return view.services.get(view.tasks.get(id)?.serviceId ?? id)
 }

@@ -55,10 +55,8 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
   )
   if (ownId !== undefined) others.delete(ownId)
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
-    for (const port of [
-      ...published(service.spec.EndpointSpec?.Ports),
-      ...published(listPortsInUse(service)),
-    ]) {
+    const ports = [...published(service.spec.EndpointSpec?.Ports), ...published(listPortsInUse(service))]
+    for (const port of ports) {
       const newModes = modes.get(publishedText(port))
       const isHost = port.PublishMode === 'host'
       if (newModes === undefined || (isHost && !newModes.has('ingress'))) continue
