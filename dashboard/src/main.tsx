@@ -11,7 +11,7 @@ import calmIcon from './icons/skep.svg'
 import { listenToKeys, Help } from './keys.js'
 import { Menu } from './menu.js'
 import { count } from './model/format.js'
-import { callerText, roleNames } from './model/users.js'
+import { formatCaller, roleNames } from './model/users.js'
 import { AuditPage } from './pages/audit.js'
 import { BackupPage } from './pages/backup.js'
 import { BackupsPage } from './pages/backups.js'
@@ -75,7 +75,7 @@ function App() {
         </button>
         {user.name !== '' && (
           <small>
-            {callerText(user.name)}
+            {formatCaller(user.name)}
             <br />
             {roleNames[user.role]}
           </small>

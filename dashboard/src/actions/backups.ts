@@ -1,8 +1,8 @@
 import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
-import { getServiceName, volumesText } from '../model/backups.js'
-import { dateText, listText } from '../model/format.js'
+import { getServiceName, formatVolumes } from '../model/backups.js'
+import { formatDate, listText } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
 /** Backs up all replicas of a service, or all services if `service` is empty. */
@@ -16,7 +16,7 @@ export function backUp(service = ''): Action {
         (backup) => backup.mode !== undefined && (service === '' || getServiceName(backup) === service),
       )
       const available = chosen.filter(({ lost }) => lost.length === 0)
-      const notes = available.map((backup) => `Saves ${volumesText(backup)} on ${backup.hostname}.`)
+      const notes = available.map((backup) => `Saves ${formatVolumes(backup)} on ${backup.hostname}.`)
       notes.push('Saves the state of the swarm.')
 
       const warnings: string[] = []
@@ -47,7 +47,7 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
         { json: request },
       )
       const notes = [
-        `Replaces ${listText(volumes)} on ${hostname} with the backup of ${dateText(restoredFrom)}.`,
+        `Replaces ${listText(volumes)} on ${hostname} with the backup of ${formatDate(restoredFrom)}.`,
       ]
       if (stops.length > 0)
         notes.push(`Verifies the files first, and then restarts ${listText(stops)} on them.`)

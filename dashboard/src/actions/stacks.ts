@@ -3,9 +3,9 @@ import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import type { Deployment } from '../api/types.js'
 import { user } from '../api/user.js'
-import { callerText } from '../model/users.js'
+import { formatCaller } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
-import { bytes } from '../model/format.js'
+import { formatBytes } from '../model/format.js'
 
 /** The daemon refuses the rollback if the stack has changed since the page showed `latest`, or since the preview. */
 export function rollBackStack(name: string, latest: Deployment, target: Deployment): Action {
@@ -33,7 +33,7 @@ export function rollBackStack(name: string, latest: Deployment, target: Deployme
     },
     command: () => argv('skep rollback', name, { '--to': String(deployment) }),
     run: (_, { basis = '' }) => {
-      const query = { ...ends, basis, author: `${callerText(user.name)} (dashboard)` }
+      const query = { ...ends, basis, author: `${formatCaller(user.name)} (dashboard)` }
       return call('POST /skep/v1/stacks/{id}/rollback', { id: name, query })
     },
     done: `${name} goes back to deployment ${deployment}.`,
@@ -58,7 +58,7 @@ export function removeStack(name: string, whenDone: () => void): Action {
           .filter(({ action }) => action === wanted)
           .map((volume) => {
             const { hostname, sizeBytes, note } = volume
-            const size = sizeBytes === undefined ? '' : ` (${bytes(sizeBytes)})`
+            const size = sizeBytes === undefined ? '' : ` (${formatBytes(sizeBytes)})`
             const detail = wanted === 'remove' ? describeLastBackup(volume) : note
             return `${volume.name} on ${hostname}${size} ${fate}${detail ? `: ${detail}` : ''}.`
           })

@@ -2,7 +2,7 @@ import { open } from './http.js'
 import type { SwarmEvent } from './types.js'
 
 /** Events since `sinceMs` (Unix ms), oldest first. Each manager keeps the last 10,000. */
-export async function eventsSince(
+export async function fetchEventsSince(
   sinceMs: number,
   filters: Readonly<Record<string, readonly string[]>>,
 ): Promise<readonly SwarmEvent[]> {

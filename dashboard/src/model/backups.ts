@@ -22,7 +22,7 @@ export function backupStatus(backup: BackupState): readonly [Mark, string] {
   return ['ok', backup.sizeBytes === undefined ? 'checked' : 'saved']
 }
 
-export function volumesText({ volumes, leftOut = [] }: BackupState): string {
+export function formatVolumes({ volumes, leftOut = [] }: BackupState): string {
   return [...new Set([...volumes, ...leftOut])]
     .map((name) => (leftOut.includes(name) ? `${name} (not saved)` : name))
     .join(', ')
@@ -37,7 +37,7 @@ export interface DataRow extends BackupState {
  * Returns the rows of the table of data. A volume that several replicas mount appears only once, in the row of the
  * replica that `rankBackup` puts first.
  */
-export function dataRows(backups: readonly BackupState[]): readonly DataRow[] {
+export function buildDataRows(backups: readonly BackupState[]): readonly DataRow[] {
   const mounts = backups.flatMap((backup) =>
     backup.volumes.map((volume) => ({ backup, volume, rank: rankBackup(backup, volume) })),
   )

@@ -8,11 +8,11 @@ const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1
 const record = /^[\w.]*Labels\[(com\.docker\.stack\.image|skep\.(confined|pinned|project-paths|files))\]$/
 
 /** Returns the changes that a user has written, in the order in which a page lists them. */
-export const writtenChanges = (changes: readonly SpecChange[]): readonly SpecChange[] =>
+export const listWrittenChanges = (changes: readonly SpecChange[]): readonly SpecChange[] =>
   changes
     .filter((change) => !record.test(change.path) && !isEmptyChange(change))
     .sort((a, b) => rank(a) - rank(b))
 
 /** Whether only Skep's own labels of an object have changed. */
 export const isBookkeeping = (changes: readonly SpecChange[]): boolean =>
-  changes.length > 0 && writtenChanges(changes).length === 0
+  changes.length > 0 && listWrittenChanges(changes).length === 0

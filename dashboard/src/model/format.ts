@@ -1,20 +1,20 @@
 /** Functions that format values for display. */
 
-export function bytes(count: number): string {
+export function formatBytes(count: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
   const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.abs(count) || 1) / 10)))
   return `${Math.round((count / 2 ** (10 * power)) * 10) / 10} ${units[power]}`
 }
 
 /** Formats nano-CPUs as CPUs: 1,500,000,000 becomes `1.5`. */
-export const cpus = (nanoCpus: number): string => String(Math.round(nanoCpus / 1e7) / 100)
+export const formatCpus = (nanoCpus: number): string => String(Math.round(nanoCpus / 1e7) / 100)
 
 /** Formats a count with its noun: `1 task`, `3 tasks`. */
 export const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`
 
 /** Formats a length of time: `40 s`, `3 days`. */
-export function duration(ms: number): string {
+export function formatDuration(ms: number): string {
   const seconds = Math.round(ms / 1000)
   if (seconds < 60) return `${seconds} s`
   if (seconds < 3600) return `${Math.round(seconds / 60)} min`
@@ -22,14 +22,14 @@ export function duration(ms: number): string {
 }
 
 /** Formats a past time: `just now`, `40 s ago`, `3 days ago`. */
-export function ago(time: number | string, now: number): string {
+export function formatAgo(time: number | string, now: number): string {
   const ms = now - new Date(time).getTime()
-  return ms < 5000 ? 'just now' : `${duration(ms)} ago`
+  return ms < 5000 ? 'just now' : `${formatDuration(ms)} ago`
 }
 
 /** Formats a future time: `in 3 h`. */
-export const ahead = (time: string, now: number): string =>
-  `in ${duration(Math.max(0, Date.parse(time) - now))}`
+export const formatAhead = (time: string, now: number): string =>
+  `in ${formatDuration(Math.max(0, Date.parse(time) - now))}`
 
 const calendar = new Intl.DateTimeFormat('en', {
   weekday: 'short',
@@ -42,7 +42,7 @@ const calendar = new Intl.DateTimeFormat('en', {
 })
 
 /** Formats a time in the browser's time zone: `Sun, Dec 27, 03:00 GMT+1`. */
-export const dateText = (time: string): string => calendar.format(new Date(time))
+export const formatDate = (time: string): string => calendar.format(new Date(time))
 
 const list = new Intl.ListFormat('en-GB')
 /** Formats `a, b and c`. */
@@ -59,4 +59,4 @@ export function shortImage(image: string): string {
 }
 
 /** Writes the name of a volume that differs between replicas or nodes as a pattern: `db.{{.Task.Slot}}` becomes `db.*`. */
-export const sourceText = (source: string): string => source.replaceAll(/\{\{[^{}]*\}\}/g, '*')
+export const formatSource = (source: string): string => source.replaceAll(/\{\{[^{}]*\}\}/g, '*')

@@ -52,7 +52,7 @@ const words: Partial<Record<StateName, string>> = {
 }
 
 /** Names a service's state, with Compose's word if it has one. */
-export function stateWord({ state, hasHealthCheck }: ServiceState): string {
+export function describeState({ state, hasHealthCheck }: ServiceState): string {
   if (state === 'converged') return hasHealthCheck ? 'healthy' : 'running'
   return words[state] ?? state
 }

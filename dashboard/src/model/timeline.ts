@@ -142,7 +142,7 @@ const causes: Readonly<Record<string, string>> = {
   failure: 'rolled back, because the update failed',
 }
 
-export function momentOfRevision(revision: Revision): Moment {
+export function revisionToMoment(revision: Revision): Moment {
   const { cause = 'update', setAt } = revision
   return {
     time: new Date(setAt).getTime(),

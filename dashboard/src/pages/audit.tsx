@@ -2,7 +2,7 @@ import { servicesByStack } from '../api/derived.js'
 import type { AuditRecord } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { count } from '../model/format.js'
-import { callerText } from '../model/users.js'
+import { formatCaller } from '../model/users.js'
 import { addTargetFlags } from '../parts/copy.js'
 import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
 import { Ago, Await } from '../parts/layout.js'
@@ -14,7 +14,7 @@ const limit = 1000
 
 const columns: readonly Column<AuditRecord>[] = [
   { title: 'When', kind: 'unbroken', cell: ({ time }) => <Ago time={time} /> },
-  { title: 'User', cell: ({ user }) => callerText(user) },
+  { title: 'User', cell: ({ user }) => formatCaller(user) },
   { title: 'From', kind: 'unbroken', cell: ({ from }) => from },
   { title: 'Action', kind: 'wide', cell: ({ action }) => action },
   {
@@ -36,7 +36,7 @@ export function AuditPage() {
   const found = records
     .filter(({ result }) => ['', result].includes(chosen('result')))
     .filter(({ user, from, action, result, reason = '' }) =>
-      matchesFilter(callerText(user), from, action, result, reason),
+      matchesFilter(formatCaller(user), from, action, result, reason),
     )
     .reverse()
   return (
@@ -44,7 +44,7 @@ export function AuditPage() {
       <header>
         <h1>Audit log</h1>
         <Filter label="Filter by any text" />
-        <Choice name="user" textOf={callerText} options={records.map(({ user }) => user)} />
+        <Choice name="user" textOf={formatCaller} options={records.map(({ user }) => user)} />
         <Choice
           name="stack"
           options={[...servicesByStack.value.keys(), ...records.flatMap(({ stackName }) => stackName ?? [])]}

@@ -4,8 +4,8 @@ import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
-import { isRestoring, getServiceName, volumesText } from '../model/backups.js'
-import { bytes, dateText, listText } from '../model/format.js'
+import { isRestoring, getServiceName, formatVolumes } from '../model/backups.js'
+import { formatBytes, formatDate, listText } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { BackUpButton, BackupMark, LastSuccess, Schedule, useBackups } from '../parts/data.js'
 import { ActionButton, mayAdminister } from '../parts/dialog.js'
@@ -42,7 +42,7 @@ function Details({ backup }: { readonly backup: BackupState }) {
           {service && <a href={`/ui/services/${service.ID}`}>{getServiceName(backup)}</a>}
         </Fact>
         <Fact name="Data">
-          {volumesText(backup)} {!isOneHost.value && <small>on {hostname}</small>}
+          {formatVolumes(backup)} {!isOneHost.value && <small>on {hostname}</small>}
         </Fact>
         <Fact name="Schedule">
           <Schedule {...backup} />
@@ -95,9 +95,9 @@ function Progress({
   return (
     <div class="card" role="status">
       <State mark={mark}>{text}</State>
-      {state === 'copying' && totalBytes > 0 && ` ${bytes(copiedBytes)} of ${bytes(totalBytes)}`}
+      {state === 'copying' && totalBytes > 0 && ` ${formatBytes(copiedBytes)} of ${formatBytes(totalBytes)}`}
       <p>
-        {listText(volumes)} on {to.hostname}, from the backup of {restoredFrom && dateText(restoredFrom)}.
+        {listText(volumes)} on {to.hostname}, from the backup of {restoredFrom && formatDate(restoredFrom)}.
       </p>
       {error !== '' && <p class="error">{isAdministrator ? error : 'Only administrators see the reason.'}</p>}
       {setAsideVolumes.length > 0 && (
@@ -121,9 +121,9 @@ function Snapshots({ backup }: { readonly backup: BackupState }) {
       : (await call('GET /skep/v1/backups/snapshots', { query: { volume: name, replica } })).snapshots,
   )
   const columns: readonly Column<BackupSnapshot>[] = [
-    { title: 'Time', cell: ({ time }) => dateText(time) },
+    { title: 'Time', cell: ({ time }) => formatDate(time) },
     { title: 'Age', cell: ({ time }) => <Ago time={time} /> },
-    { title: 'Size', cell: ({ sizeBytes }) => bytes(sizeBytes) },
+    { title: 'Size', cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
     { title: 'ID', cell: ({ id }) => <code>{id.slice(0, 8)}</code> },
     {
       title: 'Actions',

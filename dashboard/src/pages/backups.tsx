@@ -1,7 +1,7 @@
 import { backUp, takeOver } from '../actions/backups.js'
 import type { BackupList, BackupState } from '../api/types.js'
 import { isAdministrator } from '../api/user.js'
-import { backupStatus, dataRows } from '../model/backups.js'
+import { backupStatus, buildDataRows } from '../model/backups.js'
 import { count } from '../model/format.js'
 import { addTargetFlags } from '../parts/copy.js'
 import { DataTable, jobColumns, useBackups } from '../parts/data.js'
@@ -38,7 +38,7 @@ export function BackupsPage() {
 }
 
 function Overview({ target, isReadOnly, backups }: BackupList) {
-  const rows = dataRows(backups)
+  const rows = buildDataRows(backups)
   const unsaved = rows.filter(({ schedule }) => schedule === '').length
   const matches = (backup: BackupState) =>
     matchesFilter(backup.name, backup.hostname, backupStatus(backup)[1], ...backup.volumes)

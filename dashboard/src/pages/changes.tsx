@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
 import { lastChange, lastFailure } from '../api/derived.js'
-import { eventsSince } from '../api/events.js'
+import { fetchEventsSince } from '../api/events.js'
 import { useLoaded } from '../api/use.js'
 import { toMoment, timeline } from '../model/timeline.js'
 import { Failures } from '../parts/failures.js'
@@ -15,7 +15,7 @@ export function ChangesPage() {
   const [withFailures, setWithFailures] = useState(true)
   const types = ['service', 'node', 'network', 'secret', 'config', ...(withFailures ? ['task'] : [])]
   const { data, error } = useLoaded(`${lastChange.value} ${withFailures ? lastFailure.value : ''}`, () =>
-    eventsSince(Date.now() - weekMs, { type: types }),
+    fetchEventsSince(Date.now() - weekMs, { type: types }),
   )
   const all = (data ?? []).flatMap((event) => toMoment(event) ?? [])
   const moments = timeline(all).filter(({ text, detail }) => matchesFilter(text, detail))

@@ -7,11 +7,11 @@ import { isActive, slotName } from '../model/slots.js'
 import { Charts } from '../parts/charts.js'
 import { ask, mayAdminister, type Action } from '../parts/dialog.js'
 import { Fact, Section } from '../parts/layout.js'
-import { DiskMeter, usageColumns } from '../parts/meter.js'
+import { DiskMeter, listUsageColumns } from '../parts/meter.js'
 import { TaskButtons, TaskState } from '../parts/slots.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
-import { NodeState, roleText } from './nodes.js'
+import { NodeState, formatRole } from './nodes.js'
 
 const getTaskName = (task: Task) =>
   slotName(tables.service.value.get(task.ServiceID ?? '')?.Spec.Name ?? task.ID, task)
@@ -19,7 +19,7 @@ const getTaskName = (task: Task) =>
 const columns: readonly Column<Task>[] = [
   { title: 'Task', cell: (task) => <a href={`/ui/services/${task.ServiceID ?? ''}`}>{getTaskName(task)}</a> },
   { title: 'State', cell: (task) => <TaskState task={task} /> },
-  ...usageColumns(({ ID }: Task) => usageOfTask.value.get(ID)),
+  ...listUsageColumns(({ ID }: Task) => usageOfTask.value.get(ID)),
   { title: 'Look inside', cell: (task) => <TaskButtons task={task} /> },
 ]
 
@@ -43,7 +43,7 @@ export function NodePage({ id }: { readonly id: string }) {
         {mayAdminister && <Buttons node={node} />}
       </header>
       <dl class="facts">
-        <Fact name="Role">{!isOneHost.value && roleText(node)}</Fact>
+        <Fact name="Role">{!isOneHost.value && formatRole(node)}</Fact>
         <Fact name="Address">{nodeAddress(node)}</Fact>
         <Fact name="Message">{Status.Message ?? ''}</Fact>
         <Fact name="Engine">{Description.Engine?.EngineVersion ?? ''}</Fact>

@@ -5,7 +5,7 @@ import type { Mark } from '../model/marks.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { State } from '../parts/mark.js'
-import { DiskMeter, usageColumns } from '../parts/meter.js'
+import { DiskMeter, listUsageColumns } from '../parts/meter.js'
 import { Table, type Column } from '../parts/table.js'
 
 /** Returns the icon and text that show whether a node accepts tasks, and if not, why. */
@@ -18,7 +18,7 @@ export function nodeState({ ID, Status, Spec }: Node): { readonly mark: Mark; re
   return { mark: 'ok', text: 'ready' }
 }
 
-export function roleText({ Spec, ManagerStatus }: Node): string {
+export function formatRole({ Spec, ManagerStatus }: Node): string {
   if (ManagerStatus === undefined) return Spec.Role ?? 'worker'
   return ManagerStatus.Leader === true ? 'manager, leader' : 'manager'
 }
@@ -31,9 +31,9 @@ export function NodeState({ node }: { readonly node: Node }) {
 const columns: readonly Column<Node>[] = [
   { title: 'Node', cell: (node) => <a href={`/ui/nodes/${node.ID}`}>{hostname(node)}</a> },
   { title: 'State', cell: (node) => <NodeState node={node} /> },
-  { title: 'Role', needsHosts: true, cell: roleText },
+  { title: 'Role', needsHosts: true, cell: formatRole },
   { title: 'Tasks', kind: 'number', cell: ({ ID }) => countNodeTasks(ID) },
-  ...usageColumns(({ ID }: Node) => usageOfNode.value.get(ID)),
+  ...listUsageColumns(({ ID }: Node) => usageOfNode.value.get(ID)),
   { title: 'Disk', kind: 'usage', cell: ({ ID }) => <DiskMeter disk={usageOfNode.value.get(ID)?.disk} /> },
   { title: 'Address', cell: nodeAddress },
 ]
@@ -44,7 +44,7 @@ export function NodesPage() {
     matchesFilter(
       hostname(node),
       nodeState(node).text,
-      roleText(node),
+      formatRole(node),
       ...Object.entries(node.Spec.Labels ?? {}).map(([name, value]) => `${name}=${value}`),
     ),
   )

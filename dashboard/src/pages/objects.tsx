@@ -2,7 +2,7 @@ import { removeObject } from '../actions/objects.js'
 import { now, serviceName, services } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { DataObject, Service } from '../api/types.js'
-import { ago } from '../model/format.js'
+import { formatAgo } from '../model/format.js'
 import { group } from '../model/group.js'
 import { ask, mayChange } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
@@ -78,7 +78,7 @@ const columns: readonly Column<Item>[] = [
         ))
       ),
   },
-  { title: 'Created', cell: ({ created }) => ago(created, now.value) },
+  { title: 'Created', cell: ({ created }) => formatAgo(created, now.value) },
   {
     title: 'Action',
     kind: 'actions',

@@ -1,10 +1,10 @@
 import { hostname, lastChange, nodes, countNodeTasks } from '../api/derived.js'
-import { eventsSince } from '../api/events.js'
+import { fetchEventsSince } from '../api/events.js'
 import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
-import { bytes, count, cpus } from '../model/format.js'
+import { formatBytes, count, formatCpus } from '../model/format.js'
 import { toMoment, timeline } from '../model/timeline.js'
 import { Applications } from '../parts/applications.js'
 import { Spark } from '../parts/chart.js'
@@ -76,9 +76,9 @@ const capacityColumns: readonly Column<Node>[] = [
     ),
   },
   { title: 'State', cell: (node) => <NodeState node={node} /> },
-  { title: 'CPUs', cell: (node) => <Gauge {...computeLoads(node).cpu} text={cpus} /> },
-  { title: 'Memory', cell: (node) => <Gauge {...computeLoads(node).memory} text={bytes} /> },
-  { title: 'Disk', cell: (node) => <Gauge {...computeLoads(node).disk} text={bytes} /> },
+  { title: 'CPUs', cell: (node) => <Gauge {...computeLoads(node).cpu} text={formatCpus} /> },
+  { title: 'Memory', cell: (node) => <Gauge {...computeLoads(node).memory} text={formatBytes} /> },
+  { title: 'Disk', cell: (node) => <Gauge {...computeLoads(node).disk} text={formatBytes} /> },
 ]
 
 /** Shows what the busiest hosts really use, now and in the last hour. */
@@ -110,7 +110,7 @@ function Capacity() {
 
 function LastChanges() {
   const { data = [], error } = useLoaded(lastChange.value, () =>
-    eventsSince(Date.now() - dayMs, { type: ['service', 'node', 'secret', 'config'] }),
+    fetchEventsSince(Date.now() - dayMs, { type: ['service', 'node', 'secret', 'config'] }),
   )
   if (error !== undefined) return <p class="error">{error}</p>
   return (

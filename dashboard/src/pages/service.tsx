@@ -1,17 +1,17 @@
 import { commandLine } from '../../../src/model/text/shell.js'
 import { changeImage, removeService, getReplicaCount, rollBack, scale } from '../actions/services.js'
 import { now, serviceName, getStackName, stateOf, tasksByService } from '../api/derived.js'
-import { eventsSince } from '../api/events.js'
+import { fetchEventsSince } from '../api/events.js'
 import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { Port, Revision, Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
-import { lastRunText, scheduleText } from '../model/cron.js'
-import { ago, bytes, count, cpus, dateText, shortImage } from '../model/format.js'
+import { formatLastRun, formatSchedule } from '../model/cron.js'
+import { formatAgo, formatBytes, count, formatCpus, formatDate, shortImage } from '../model/format.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, groupBySlot } from '../model/slots.js'
-import { toMoment, momentOfRevision, timeline } from '../model/timeline.js'
+import { toMoment, revisionToMoment, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
@@ -96,7 +96,10 @@ function Facts({ service }: { readonly service: Service }) {
   const container = template.ContainerSpec ?? {}
   const { Reservations = {}, Limits = {} } = template.Resources ?? {}
   const amounts = ({ NanoCPUs = 0, MemoryBytes = 0 }) =>
-    [NanoCPUs > 0 && `${cpus(NanoCPUs)} CPUs`, MemoryBytes > 0 && `${bytes(MemoryBytes)} of memory`]
+    [
+      NanoCPUs > 0 && `${formatCpus(NanoCPUs)} CPUs`,
+      MemoryBytes > 0 && `${formatBytes(MemoryBytes)} of memory`,
+    ]
       .filter(Boolean)
       .join(', ')
   const command = [...(container.Command ?? []), ...(container.Args ?? [])]
@@ -130,10 +133,10 @@ function CronFacts({ service }: { readonly service: Service }) {
   if (cron === undefined) return null
   return (
     <>
-      <Fact name="Schedule">{scheduleText(cron.schedule, cron.timezone)}</Fact>
-      <Fact name="Current run">{cron.run && `started ${ago(cron.run.startedAt, now.value)}`}</Fact>
-      <Fact name="Last run">{lastRunText(cron, now.value)}</Fact>
-      <Fact name="Next run">{dateText(cron.nextRunAt)}</Fact>
+      <Fact name="Schedule">{formatSchedule(cron.schedule, cron.timezone)}</Fact>
+      <Fact name="Current run">{cron.run && `started ${formatAgo(cron.run.startedAt, now.value)}`}</Fact>
+      <Fact name="Last run">{formatLastRun(cron, now.value)}</Fact>
+      <Fact name="Next run">{formatDate(cron.nextRunAt)}</Fact>
     </>
   )
 }
@@ -168,15 +171,15 @@ function History({ service, revisions }: HistoryProps) {
   const events = useLoaded(`${ID} ${dead.length} ${dead.at(-1)?.ID ?? ''}`, async () => {
     const since = Math.max(Date.now() - dayMs, Date.parse(service.CreatedAt))
     const [tasks, nodes] = await Promise.all([
-      eventsSince(since, { type: ['task'], service: [ID] }),
-      eventsSince(since, { type: ['node'], event: ['update'] }),
+      fetchEventsSince(since, { type: ['task'], service: [ID] }),
+      fetchEventsSince(since, { type: ['node'], event: ['update'] }),
     ])
     return [...tasks, ...nodes].flatMap((event) => toMoment(event) ?? [])
   })
   if (events.error !== undefined) return <p class="error">{events.error}</p>
   return (
     <Timeline
-      moments={timeline([...revisions.map(momentOfRevision), ...(events.data ?? [])])}
+      moments={timeline([...revisions.map(revisionToMoment), ...(events.data ?? [])])}
       onRollBack={
         mayAct ? ({ revision }) => ask(rollBack(service, revisions[0]?.revision, revision)) : undefined
       }

@@ -4,12 +4,12 @@ import { usageOfService, useUsage } from '../api/usage.js'
 import { swarm } from '../api/live.js'
 import { cronSummary } from '../model/cron.js'
 import { nameInStack, shortImage } from '../model/format.js'
-import { stateWord } from '../model/marks.js'
+import { describeState } from '../model/marks.js'
 import { UsageWarnings } from '../parts/charts.js'
 import { Dots } from '../parts/dots.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { ServiceMark } from '../parts/problems.js'
-import { usageColumns } from '../parts/meter.js'
+import { listUsageColumns } from '../parts/meter.js'
 import { StackLink } from '../parts/layout.js'
 import { Table, type Column } from '../parts/table.js'
 
@@ -31,7 +31,7 @@ export const serviceColumns: readonly Column<Service>[] = [
     title: 'Tasks',
     cell: ({ ID }) => <Dots serviceId={ID} />,
   },
-  ...usageColumns(({ ID }: Service) => usageOfService.value.get(ID), { isBrief: true }),
+  ...listUsageColumns(({ ID }: Service) => usageOfService.value.get(ID), { isBrief: true }),
   { title: 'Image', cell: ({ Spec }) => shortImage(Spec.TaskTemplate?.ContainerSpec?.Image ?? '') },
 ]
 
@@ -58,7 +58,7 @@ export function ServicesPage() {
       serviceName(service),
       getStackName(service),
       state?.state,
-      state && stateWord(state),
+      state && describeState(state),
       service.Spec.TaskTemplate?.ContainerSpec?.Image,
     )
   })

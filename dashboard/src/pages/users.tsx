@@ -4,7 +4,7 @@ import { call } from '../api/http.js'
 import type { Grants, User } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { isAdministrator, user as self } from '../api/user.js'
-import { ago, ahead } from '../model/format.js'
+import { formatAgo, formatAhead } from '../model/format.js'
 import { roleNames } from '../model/users.js'
 import { Command } from '../parts/copy.js'
 import { ActionButton, mayAdminister, type Action } from '../parts/dialog.js'
@@ -100,8 +100,8 @@ const columnsWith = (all: readonly Grants[]): readonly Column<User>[] => [
 
 function Expiry({ time }: { readonly time: string }) {
   const leftMs = Date.parse(time) - now.value
-  if (leftMs <= 0) return <State mark="fail">{`expired ${ago(time, now.value)}`}</State>
-  const text = ahead(time, now.value)
+  if (leftMs <= 0) return <State mark="fail">{`expired ${formatAgo(time, now.value)}`}</State>
+  const text = formatAhead(time, now.value)
   return (
     <span title={new Date(time).toLocaleString()}>
       {leftMs < soonMs ? <State mark="wait">{text}</State> : text}

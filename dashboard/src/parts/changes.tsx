@@ -1,7 +1,7 @@
 import { effectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/stacks/effects.js'
 import { changeValues } from '../../../src/routes/services/change-values.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
-import { writtenChanges } from '../model/changes.js'
+import { listWrittenChanges } from '../model/changes.js'
 import { nameInStack } from '../model/format.js'
 import { nameField } from '../../../src/model/stacks/compose-keys.js'
 
@@ -13,7 +13,7 @@ interface ChangesProps {
 
 /** Shows the differences between two specs. */
 export function Changes({ changes, most = Infinity }: ChangesProps) {
-  const sorted = writtenChanges(changes)
+  const sorted = listWrittenChanges(changes)
   const more = sorted.length - most
   return (
     <ul class="changes">
@@ -58,7 +58,7 @@ export function ObjectChanges({ objects, stack }: ObjectChangesProps) {
             {nameInStack(name, stack)}
           </dt>
           <dd>
-            {writtenChanges(changes).length > 0 ? (
+            {listWrittenChanges(changes).length > 0 ? (
               <Changes changes={changes} />
             ) : (
               <span class={action === 'remove' ? 'fail' : 'quiet'}>{outcomes[action]}</span>

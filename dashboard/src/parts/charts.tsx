@@ -1,6 +1,6 @@
 import { usage, type Resources, type ResourceUsage } from '../api/usage.js'
 import type { Loaded } from '../api/use.js'
-import { bytes, cpus } from '../model/format.js'
+import { formatBytes, formatCpus } from '../model/format.js'
 import { Chart } from './chart.js'
 import { Section } from './layout.js'
 
@@ -25,8 +25,8 @@ export function Charts({ of, limitName }: ChartsProps) {
   return (
     <Section title="Usage">
       <div class="charts">
-        <Chart title="CPUs" values={nanoCpus} text={cpus} {...buildProps(of?.nanoCpus)} />
-        <Chart title="Memory" values={memoryBytes} text={bytes} {...buildProps(of?.memoryBytes)} />
+        <Chart title="CPUs" values={nanoCpus} text={formatCpus} {...buildProps(of?.nanoCpus)} />
+        <Chart title="Memory" values={memoryBytes} text={formatBytes} {...buildProps(of?.memoryBytes)} />
       </div>
       <UsageWarnings />
     </Section>

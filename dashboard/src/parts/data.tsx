@@ -5,14 +5,14 @@ import { usePolled } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
 import {
   backupStatus,
-  dataRows,
+  buildDataRows,
   isRestoring,
   getServiceName,
-  volumesText,
+  formatVolumes,
   type DataRow,
 } from '../model/backups.js'
-import { scheduleText } from '../model/cron.js'
-import { ahead, bytes, dateText, listText } from '../model/format.js'
+import { formatSchedule } from '../model/cron.js'
+import { formatAhead, formatBytes, formatDate, listText } from '../model/format.js'
 import { ActionButton, mayAdminister } from './dialog.js'
 import { Ago, Await, Section } from './layout.js'
 import { State } from './mark.js'
@@ -31,9 +31,9 @@ export function BackupMark(backup: BackupState) {
 export function Schedule({ schedule, nextRunAt }: BackupState) {
   return (
     <>
-      {schedule === '' ? 'none' : scheduleText(schedule)}
+      {schedule === '' ? 'none' : formatSchedule(schedule)}
       {nextRunAt !== undefined && (
-        <small title={dateText(nextRunAt)}>next {ahead(nextRunAt, now.value)}</small>
+        <small title={formatDate(nextRunAt)}>next {formatAhead(nextRunAt, now.value)}</small>
       )}
     </>
   )
@@ -43,7 +43,7 @@ export function LastSuccess({ lastSuccessAt, sizeBytes }: BackupState) {
   return (
     <>
       {lastSuccessAt === undefined ? 'never' : <Ago time={lastSuccessAt} />}
-      {sizeBytes !== undefined && <small>{bytes(sizeBytes)}</small>}
+      {sizeBytes !== undefined && <small>{formatBytes(sizeBytes)}</small>}
     </>
   )
 }
@@ -88,7 +88,7 @@ const columns: readonly Column<DataRow>[] = [
       <>
         <a href={getPageUrl(backup)}>{backup.name}</a>
         {backup.sharedWith.length > 0 && `, shared with ${listText(backup.sharedWith)}`}{' '}
-        <small>{volumesText(backup)}</small>
+        <small>{formatVolumes(backup)}</small>
       </>
     ),
   },
@@ -122,7 +122,7 @@ export function DataTable({ backups }: { readonly backups: readonly DataRow[] })
 /** Shows where the services with these names have their data, and its backups. */
 export function DataSection({ of }: { readonly of: readonly string[] }) {
   const loaded = useBackups()
-  const rows = dataRows(loaded.data?.backups ?? []).filter((row) =>
+  const rows = buildDataRows(loaded.data?.backups ?? []).filter((row) =>
     [row.name, ...row.sharedWith].some((name) => of.includes(getServiceName({ name }))),
   )
   if (rows.length === 0 && loaded.error === undefined) return null

@@ -7,7 +7,7 @@ import type { Deployment } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isViewer } from '../api/user.js'
 import { isBookkeeping } from '../model/changes.js'
-import { duration } from '../model/format.js'
+import { formatDuration } from '../model/format.js'
 import { ObjectChanges } from './changes.js'
 import { ActionButton, mayAct } from './dialog.js'
 import { Ago, Await, First } from './layout.js'
@@ -102,7 +102,7 @@ function Summary({ of, history }: EntryProps) {
       <span class="about">
         <span class="message">{author}</span>
         <Ago time={setAt} />
-        <span>{endedAt && `took ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`}</span>
+        <span>{endedAt && `took ${formatDuration(Date.parse(endedAt) - Date.parse(startedAt))}`}</span>
       </span>
     </summary>
   )

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { now } from '../api/derived.js'
 import type { Loaded } from '../api/use.js'
-import { ago } from '../model/format.js'
+import { formatAgo } from '../model/format.js'
 
 interface Parent {
   readonly children: ComponentChildren
@@ -31,7 +31,7 @@ export function Fact({ name, children }: Parent & { readonly name: string }) {
 export function Ago({ time }: { readonly time: string }) {
   return (
     <time dateTime={time} title={new Date(time).toLocaleString()}>
-      {ago(time, now.value)}
+      {formatAgo(time, now.value)}
     </time>
   )
 }

@@ -1,5 +1,5 @@
 import type { Disk, Resources, ResourceUsage } from '../api/usage.js'
-import { bytes, cpus } from '../model/format.js'
+import { formatBytes, formatCpus } from '../model/format.js'
 import type { Column } from './table.js'
 
 interface MeterProps {
@@ -42,8 +42,8 @@ export function DiskMeter({ disk }: { readonly disk: Disk | undefined }) {
   if (disk === undefined) return null
   const share = 1 - disk.freeBytes / disk.totalBytes
   return (
-    <span class="meter" title={`of ${bytes(disk.totalBytes)}`}>
-      {bytes(disk.freeBytes)} <span class="quiet">free</span>
+    <span class="meter" title={`of ${formatBytes(disk.totalBytes)}`}>
+      {formatBytes(disk.freeBytes)} <span class="quiet">free</span>
       <span aria-hidden class="scale">
         <span class={share > nearlyFull ? 'full' : ''} style={{ width: `${100 * share}%` }} />
       </span>
@@ -52,7 +52,7 @@ export function DiskMeter({ disk }: { readonly disk: Disk | undefined }) {
 }
 
 /** The columns for CPUs and memory. */
-export function usageColumns<T>(
+export function listUsageColumns<T>(
   usageOf: (row: T) => Resources | undefined,
   { isBrief = false } = {},
 ): readonly Column<T>[] {
@@ -60,12 +60,12 @@ export function usageColumns<T>(
     {
       title: 'CPUs',
       kind: 'usage',
-      cell: (row) => <Meter of={usageOf(row)?.nanoCpus} text={cpus} isBrief={isBrief} />,
+      cell: (row) => <Meter of={usageOf(row)?.nanoCpus} text={formatCpus} isBrief={isBrief} />,
     },
     {
       title: 'Memory',
       kind: 'usage',
-      cell: (row) => <Meter of={usageOf(row)?.memoryBytes} text={bytes} isBrief={isBrief} />,
+      cell: (row) => <Meter of={usageOf(row)?.memoryBytes} text={formatBytes} isBrief={isBrief} />,
     },
   ]
 }

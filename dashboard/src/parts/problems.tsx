@@ -7,7 +7,7 @@ import { refreshStatus, swarm } from '../api/live.js'
 import type { Problem, ServiceState } from '../api/types.js'
 import { isBookkeeping } from '../model/changes.js'
 import { group } from '../model/group.js'
-import { isSettled, markOfState, stateWord } from '../model/marks.js'
+import { isSettled, markOfState, describeState } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { addTargetFlags, Command } from './copy.js'
 import { ActionButton, mayAct, mayAdminister, type Action } from './dialog.js'
@@ -64,7 +64,7 @@ export function Problems({ matches = () => true }: { readonly matches?: (finding
 export function ServiceMark(service: ServiceState) {
   const { serviceName, state } = service
   if (isSettled(state) && troubled.value.has(serviceName)) return <State mark="fail">problem</State>
-  return <State mark={markOfState[state]}>{stateWord(service)}</State>
+  return <State mark={markOfState[state]}>{describeState(service)}</State>
 }
 
 /** For a service, the page shows or does what these commands would. */

@@ -8,7 +8,7 @@ import { isViewer } from '../api/user.js'
 import { DataSection } from './data.js'
 import { Await, Section } from './layout.js'
 import { Table, type Column } from './table.js'
-import { sourceText } from '../model/format.js'
+import { formatSource } from '../model/format.js'
 
 interface MountRow {
   readonly target: string
@@ -47,7 +47,7 @@ function mountRows(
   return [
     ...Mounts.map(({ Type, Source = '', Target = '', ReadOnly }): MountRow => ({
       target: Target,
-      source: `${Type || 'bind'} ${sourceText(Source)}`,
+      source: `${Type || 'bind'} ${formatSource(Source)}`,
       kind: data.includes(Target) ? 'data' : ReadOnly ? 'read-only' : 'scratch',
     })),
     ...Secrets.map(({ SecretName, File }) => file(`secret ${SecretName}`, '/run/secrets/', File?.Name)),

@@ -1,7 +1,7 @@
 import { now } from '../api/derived.js'
 import type { ServiceState, Site, TrafficHistory } from '../api/types.js'
 import { usePolled } from '../api/use.js'
-import { ahead } from '../model/format.js'
+import { formatAhead } from '../model/format.js'
 import { Chart } from './chart.js'
 import { Missing } from './charts.js'
 import { First, Section } from './layout.js'
@@ -80,7 +80,7 @@ function Certificate({ certificate, expiresAt }: Site) {
   if (certificate === 'off') return null
   if (certificate === 'ordering') return <State mark="busy">ordering a certificate</State>
   if (certificate !== 'valid') return <State mark="fail">{`certificate ${certificate}`}</State>
-  return <small>{expiresAt && `certificate expires ${ahead(expiresAt, now.value)}`}</small>
+  return <small>{expiresAt && `certificate expires ${formatAhead(expiresAt, now.value)}`}</small>
 }
 
 function Traffic({ requests = [], errors = [], deployedAt = [] }: Partial<TrafficHistory['sites'][number]>) {

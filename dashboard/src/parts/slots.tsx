@@ -2,13 +2,13 @@ import { endWords } from '../../../src/model/tasks/task-end.js'
 import { crashLooping, nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
-import { ago } from '../model/format.js'
+import { formatAgo } from '../model/format.js'
 import { markOfTask } from '../model/marks.js'
 import { hasFailed, isActive, findLastFailure, slotName, type Slot } from '../model/slots.js'
 import { mayAct } from './dialog.js'
 import { showLogs, showTerminal } from './drawer.js'
 import { State } from './mark.js'
-import { usageColumns } from './meter.js'
+import { listUsageColumns } from './meter.js'
 import { Table, type Column } from './table.js'
 
 /** Shows the replicas of a service, each with its earlier tasks. */
@@ -25,7 +25,7 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
       ),
     },
     { title: 'Node', needsHosts: true, cell: ({ current }) => <NodeLink id={current.NodeID} /> },
-    ...usageColumns(({ current }: Slot) => usageOfTask.value.get(current.ID)),
+    ...listUsageColumns(({ current }: Slot) => usageOfTask.value.get(current.ID)),
     {
       title: 'Before',
       cell: ({ earlier }) =>
@@ -37,8 +37,8 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
             <ol>
               {earlier.map((task) => (
                 <li key={task.ID}>
-                  <TaskState task={task} /> on {nodeName(task.NodeID)} {ago(task.Status.Timestamp, now.value)}{' '}
-                  <TaskLogs task={task} />
+                  <TaskState task={task} /> on {nodeName(task.NodeID)}{' '}
+                  {formatAgo(task.Status.Timestamp, now.value)} <TaskLogs task={task} />
                 </li>
               ))}
             </ol>
@@ -71,7 +71,7 @@ const NodeLink = ({ id }: { readonly id: string | undefined }) =>
 export function TaskState({ task }: { readonly task: Task }) {
   const { State: state, Err = '', Timestamp } = task.Status
   return (
-    <span title={`${ago(Timestamp, now.value)}${Err === '' ? '' : `: ${Err}`}`}>
+    <span title={`${formatAgo(Timestamp, now.value)}${Err === '' ? '' : `: ${Err}`}`}>
       {crashLooping.value.has(task.ID) ? (
         <State mark="wait">trying again</State>
       ) : (

@@ -1,6 +1,6 @@
 import { now } from '../api/derived.js'
 import type { Revision } from '../api/types.js'
-import { ago } from '../model/format.js'
+import { formatAgo } from '../model/format.js'
 import type { Moment } from '../model/timeline.js'
 import { Changes } from './changes.js'
 import { MarkIcon } from './mark.js'
@@ -20,7 +20,7 @@ export function Timeline({ moments, onRollBack }: TimelineProps) {
         return (
           <li key={`${time} ${text} ${detail}`}>
             <time dateTime={new Date(time).toISOString()} title={new Date(time).toLocaleString()}>
-              {ago(time, now.value)}
+              {formatAgo(time, now.value)}
             </time>
             <MarkIcon mark={mark} />
             <div>

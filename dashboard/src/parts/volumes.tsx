@@ -3,7 +3,7 @@ import { serviceNamed } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { usePolled } from '../api/use.js'
 import { getServiceName } from '../model/backups.js'
-import { bytes, sourceText } from '../model/format.js'
+import { formatBytes, formatSource } from '../model/format.js'
 import { matchesFilter } from './filter.js'
 import { Await, Section } from './layout.js'
 import { State } from './mark.js'
@@ -40,12 +40,12 @@ function Users(volume: NodeVolume) {
 }
 
 const columns: readonly Column<NodeVolume>[] = [
-  { title: 'Name', cell: ({ name }) => sourceText(name) },
+  { title: 'Name', cell: ({ name }) => formatSource(name) },
   { title: 'Node', needsHosts: true, kind: 'unbroken', cell: ({ hostname }) => hostname },
   {
     title: 'Size',
     kind: 'unbroken',
-    cell: ({ sizeBytes }) => (sizeBytes === undefined ? '–' : bytes(sizeBytes)),
+    cell: ({ sizeBytes }) => (sizeBytes === undefined ? '–' : formatBytes(sizeBytes)),
   },
   { title: 'Used by', kind: 'wide', cell: (volume) => <Users {...volume} /> },
   {

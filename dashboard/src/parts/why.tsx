@@ -5,7 +5,7 @@ import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
 import type { NodeVerdict, ResourceUse, Revision, Service, ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
-import { ago, bytes, cpus } from '../model/format.js'
+import { formatAgo, formatBytes, formatCpus } from '../model/format.js'
 import { suggestRemedies, type PlacementRemedy } from '../model/remedies.js'
 import { findLastCrash, type Slot } from '../model/slots.js'
 import { Changes } from './changes.js'
@@ -52,7 +52,7 @@ function LatestChange({ service, revisions }: Pick<WhyProps, 'service' | 'revisi
   if (current === undefined || previous === undefined || current.changes === null) return null
   return (
     <div class="last">
-      <span>The last change was {ago(current.setAt, now.value)}:</span>
+      <span>The last change was {formatAgo(current.setAt, now.value)}:</span>
       <Changes changes={current.changes} most={5} />
       {mayAct && (
         <button type="button" onClick={() => ask(rollBack(service, current.revision, previous.revision))}>
@@ -121,8 +121,8 @@ function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
         </>
       ),
     },
-    { title: 'CPUs free', cell: ({ nanoCpus }) => formatFree(nanoCpus, NanoCPUs, cpus) },
-    { title: 'Memory free', cell: ({ memoryBytes }) => formatFree(memoryBytes, MemoryBytes, bytes) },
+    { title: 'CPUs free', cell: ({ nanoCpus }) => formatFree(nanoCpus, NanoCPUs, formatCpus) },
+    { title: 'Memory free', cell: ({ memoryBytes }) => formatFree(memoryBytes, MemoryBytes, formatBytes) },
   ]
 }
 
@@ -145,8 +145,8 @@ function describe(
     const { nanoCpus, memoryBytes } = remedy
     const { NanoCPUs = 0, MemoryBytes = 0 } = service.Spec.TaskTemplate?.Resources?.Reservations ?? {}
     const amounts: string[] = []
-    if (nanoCpus < NanoCPUs) amounts.push(`${cpus(nanoCpus)} CPUs`)
-    if (memoryBytes < MemoryBytes) amounts.push(`${bytes(memoryBytes)} of memory`)
+    if (nanoCpus < NanoCPUs) amounts.push(`${formatCpus(nanoCpus)} CPUs`)
+    if (memoryBytes < MemoryBytes) amounts.push(`${formatBytes(memoryBytes)} of memory`)
     return { text: `Reserve only ${amounts.join(' and ')}`, action: reserve(service, nanoCpus, memoryBytes) }
   }
   const node = tables.node.value.get(remedy.nodeId)

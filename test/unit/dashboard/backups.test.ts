@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BackupState } from '../../../dashboard/src/api/types.js'
-import { dataRows, volumesText } from '../../../dashboard/src/model/backups.js'
+import { buildDataRows, formatVolumes } from '../../../dashboard/src/model/backups.js'
 
 const data = (name: string, fields: Partial<BackupState> = {}): BackupState => ({
   name,
@@ -18,7 +18,7 @@ const data = (name: string, fields: Partial<BackupState> = {}): BackupState => (
 })
 const schedule = '@daily'
 const rows = (...backups: BackupState[]) =>
-  dataRows(backups).map((row) => `${[row.name, ...row.sharedWith].join('+')}: ${volumesText(row)}`)
+  buildDataRows(backups).map((row) => `${[row.name, ...row.sharedWith].join('+')}: ${formatVolumes(row)}`)
 
 test('a shared volume is one row, that of the replica which saves it', () => {
   const web = data('web', { schedule })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { scheduleText } from '../../../dashboard/src/model/cron.js'
+import { formatSchedule } from '../../../dashboard/src/model/cron.js'
 
 test('a schedule is put into words', () => {
   const texts = {
@@ -13,13 +13,14 @@ test('a schedule is put into words', () => {
     '0 3 * * 1#2': 'At 03:00, on the second Monday of the month',
     '0 3 L * *': 'At 03:00, on the last day of the month',
   }
-  for (const [schedule, text] of Object.entries(texts)) assert.equal(scheduleText(schedule), `${text} (UTC)`)
+  for (const [schedule, text] of Object.entries(texts))
+    assert.equal(formatSchedule(schedule), `${text} (UTC)`)
 })
 
 test('a step that gives uneven pauses shows its minutes', () => {
-  assert.match(scheduleText('*/7 * * * *'), /49, and 56 minutes past the hour/)
+  assert.match(formatSchedule('*/7 * * * *'), /49, and 56 minutes past the hour/)
 })
 
 test('a schedule that has no wording stays as it is', () => {
-  assert.equal(scheduleText('0 3 1 * +1', 'Europe/Berlin'), '0 3 1 * +1 (Europe/Berlin)')
+  assert.equal(formatSchedule('0 3 1 * +1', 'Europe/Berlin'), '0 3 1 * +1 (Europe/Berlin)')
 })
