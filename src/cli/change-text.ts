@@ -5,7 +5,7 @@ import { projectPathsLabel } from '../model/volumes/service-data.js'
 import { shippedFilesLabel } from '../model/stacks/shipped-files.js'
 import { stackImageLabel } from '../model/stacks/stack.js'
 import type { History, SpecChange } from '../routes/schema/types.js'
-import { table } from './table.js'
+import { formatTable } from './table.js'
 import { changeValues, isEmptyChange } from '../routes/services/change-values.js'
 import { formatAge } from './times.js'
 import { nameField } from '../model/stacks/compose-keys.js'
@@ -19,7 +19,7 @@ export type ShippedPaths = ReadonlyMap<string, string>
 const bookkeepingLabels = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLabel]
 
 /** Formats a service's history as a table, with a line for each change. */
-export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: number): string {
+export function formatHistory({ revisions }: Pick<History, 'revisions'>, nowMs?: number): string {
   const rows: string[][] = []
   for (const { revision, current, setAt, cause, changes } of revisions) {
     const [first = '', ...more] = changeTexts(changes ?? [])
@@ -27,7 +27,7 @@ export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: n
     rows.push([title, formatAge(setAt, nowMs), cause ?? '', first])
     for (const text of more) rows.push(['', '', '', text])
   }
-  return table([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
+  return formatTable([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
 }
 
 /** Formats the changes of a service, in the user's own names and paths. */

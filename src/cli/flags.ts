@@ -46,13 +46,13 @@ export function leaveDataOption() {
   return new Option(
     '--leave-data <SERVICE:PATH>',
     'Let a service go on without the data that it has at PATH',
-  ).argParser(repeated)
+  ).argParser(collectRepeated)
 }
 
 /** Creates a command with the flags that `exec` and `run` share. Older versions of Compose wrote `--no-TTY`. */
 export function containerCommand(name: string) {
   return new Command(name)
-    .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
+    .option('-e, --env <NAME=VALUE>', 'Set a variable', collectRepeated)
     .option('-u, --user <NAME|UID>', 'Run as this user')
     .option('-w, --workdir <PATH>', 'Run in this directory of the container')
     .option('-T, --no-tty', 'Give the command no terminal')
@@ -73,12 +73,12 @@ export function buildOnOption() {
 }
 
 /** Collects the values of a flag that can be repeated. */
-export function repeated(text: string, earlier: readonly string[] = []): readonly string[] {
+export function collectRepeated(text: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, text]
 }
 
 /** Collects values such as `web=3`. @throws {InvalidArgumentError} */
-export function replicaCounts(
+export function parseReplicaCounts(
   text: string,
   earlier?: ReadonlyMap<string, number>,
 ): ReadonlyMap<string, number> {
@@ -127,7 +127,7 @@ export function wholeNumber(least: number): (text: string) => number {
  * Parses `1073741824`, `512m` or `2GiB` into bytes. Units are powers of 1024, as in Docker's memory flags.
  * @throws {InvalidArgumentError} unless the value is a size above 0.
  */
-export function memorySize(text: string): number {
+export function parseMemorySize(text: string): number {
   const bytes = parseBytes(text) ?? 0
   if (bytes <= 0) {
     throw new InvalidArgumentError('It must be a size such as 536870912, 512m or 2g.')

@@ -6,7 +6,7 @@ import { alignColumns } from './wrap.js'
  * Formats rows as the lines of a table, which must be printed in one write. For a terminal, the cells are only
  * separated by tabs, because `output.ts` aligns them after its edits, within the terminal's width.
  */
-export function table(cells: readonly (readonly string[])[]): readonly string[] {
+export function formatTable(cells: readonly (readonly string[])[]): readonly string[] {
   const rows = cells.map((row) => row.map(escapedLine))
   if (getTerminalWidth(process.stdout) === undefined) return alignColumns(rows)
   return rows.map((row) => row.join('\t'))

@@ -1,6 +1,6 @@
 import type { CommandUnknownOpts, Option } from 'commander'
 import { argumentValues } from '../help.js'
-import { isKind, liveNames, type Candidate, type Kind } from './live-names.js'
+import { isKind, fetchNames, type Candidate, type Kind } from './live-names.js'
 
 interface Completion {
   readonly candidates: readonly Candidate[]
@@ -22,7 +22,7 @@ export async function printCompletion(
   words: readonly string[],
   hasSwarm: boolean,
 ): Promise<void> {
-  const namesOf = hasSwarm ? liveNames : () => Promise.resolve([])
+  const namesOf = hasSwarm ? fetchNames : () => Promise.resolve([])
   const { candidates, files } = await complete(program, words, namesOf)
   for (const { value, summary } of candidates) {
     console.log(summary === undefined ? value : `${value}\t${summary}`)

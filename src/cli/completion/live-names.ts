@@ -2,7 +2,7 @@ import { inTime } from '../../env/deadline.js'
 import { listLabelNames } from '../../model/labels/index.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
-import { listServices, projectHere } from '../names/index.js'
+import { listServices, findCurrentProject } from '../names/index.js'
 import { listNamedObjects } from '../names/resolve.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
@@ -33,7 +33,7 @@ const sources = {
   VOLUME: (api) => listObjectNames(api, 'data', 'volume'),
   async REPLICA(api) {
     const { backups } = await call(api, 'GET /skep/v1/backups')
-    const prefix = `${projectHere()?.stack}_`
+    const prefix = `${findCurrentProject()?.stack}_`
     const candidates: Candidate[] = []
     for (const { name, saved } of backups) {
       if (saved.length === 0) continue
@@ -63,14 +63,14 @@ const waitTimeoutMs = 300
  * Fetches the names of the swarm's objects. Returns none if the daemon is too slow or is not a manager, because
  * completion cannot show errors.
  */
-export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
+export async function fetchNames(kind: Kind): Promise<readonly Candidate[]> {
   const names = sources[kind](connect()).catch(() => [])
   return (await inTime(env, waitTimeoutMs, names)) ?? []
 }
 
 /** Lists the full names of all objects of a kind, and the short names of those in this directory's project. */
 async function listObjectNames(api: DaemonClient, kind: string, summary = kind) {
-  const here = projectHere()
+  const here = findCurrentProject()
   const candidates: Candidate[] = []
   for (const object of listNamedObjects(await listServices(api))) {
     if (object.kind !== kind) continue

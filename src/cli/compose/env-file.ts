@@ -78,7 +78,7 @@ export function parseRawEnvFile(text: string, lookup: Lookup, earlier: Environme
 }
 
 /** Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose ignores. */
-export function standardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
+export function listStandardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
   try {
     return [posix.join(directory, '.env')].filter((path) => readFile(path) !== undefined)
   } catch (error) {

@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander'
 import type { Argv } from '../../model/text/shell.js'
-import { nonEmpty, repeated } from '../flags.js'
+import { nonEmpty, collectRepeated } from '../flags.js'
 import { targetFlags } from '../target.js'
 
 /** Compose's flags that choose the project. Every command loads this file, so it must not import the loader. */
@@ -39,7 +39,7 @@ export function rememberLine(leading: Argv, words: Argv): void {
 }
 
 /** Returns this process's command with other flags for its project, for the user to paste. */
-export function commandWith(flags: ProjectFlags): Argv {
+export function buildCommand(flags: ProjectFlags): Argv {
   const [verb = '', ...rest] = typed.words
   // Only `deploy` and `up` take project flags after their name. In `run`, a `-f` may belong to the container's command.
   const args = verb === 'deploy' || verb === 'up' ? withoutProjectFlags(rest) : [...rest]
@@ -81,7 +81,7 @@ function withoutProjectFlags(words: Argv): string[] {
 
 /** Gives a command the flags, and lets them choose the project before it or a command below it runs. */
 export function addProjectFlags<T extends Pick<Command, 'addOption' | 'hook'>>(command: T): T {
-  const list = (flags: string, text: string) => new Option(flags, text).argParser(repeated)
+  const list = (flags: string, text: string) => new Option(flags, text).argParser(collectRepeated)
   const single = (flags: string, text: string) => new Option(flags, text).argParser(nonEmpty)
   const options = [
     list(

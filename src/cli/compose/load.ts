@@ -19,7 +19,7 @@ import {
 } from '../../compose/tree.js'
 import { mapValues } from '../../env/own.js'
 import { parseDocuments } from './document.js'
-import { createLookup, loadEnvironment, standardEnvFiles } from './env-file.js'
+import { createLookup, loadEnvironment, listStandardEnvFiles } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { merge, uniqueItems } from './merge.js'
@@ -213,7 +213,7 @@ function loadIncludedProject(item: Value, file: string, context: LoadContext): L
 
   const [projectDirectory = posix.dirname(main)] = resolvePaths('project_directory')
   const namedEnvFiles = resolvePaths('env_file')
-  const envFiles = namedEnvFiles.length > 0 ? namedEnvFiles : standardEnvFiles(projectDirectory, readFile)
+  const envFiles = namedEnvFiles.length > 0 ? namedEnvFiles : listStandardEnvFiles(projectDirectory, readFile)
   const environment = loadEnvironment(envFiles, context.environment, readFile)
   return loadFiles(files, { ...context, directory: projectDirectory, environment, including })
 }

@@ -3,7 +3,7 @@ import type { Environment } from '../../compose/model.js'
 import { standardNames, type ReadFile } from '../../compose/project.js'
 import { readIfThere } from '../files.js'
 import { projectFlags } from './flags.js'
-import { loadEnvironment, standardEnvFiles } from './env-file.js'
+import { loadEnvironment, listStandardEnvFiles } from './env-file.js'
 import { ComposeError } from '../../compose/positions.js'
 
 const overrideNames = [
@@ -81,7 +81,7 @@ export function projectEnvironment(directory: string, source: ProjectFiles) {
 
 export function chooseEnvFiles(directory: string, { envFiles, environment, readFile }: ProjectFiles) {
   const usesStandard = envFiles.length === 0 && !isTrue(environment['COMPOSE_DISABLE_ENV_FILE'])
-  return usesStandard ? standardEnvFiles(directory, readFile) : envFiles
+  return usesStandard ? listStandardEnvFiles(directory, readFile) : envFiles
 }
 
 /** Splits a list-valued variable such as `COMPOSE_FILE` into its items. */

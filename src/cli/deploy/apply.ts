@@ -17,7 +17,7 @@ import { printEnding } from './ending.js'
 import { follow, type Followed, type Result } from './follow.js'
 import { ServiceDisplay } from './progress.js'
 import { type DeployTimeout, isInterruption, newRetries, OutOfTime } from './timeout.js'
-import { registryHeaders } from './registry-headers.js'
+import { buildRegistryHeaders } from './registry-headers.js'
 import { shortenPlan, hasChanges, planText } from './text.js'
 import { newNotes } from '../../compose/service-note.js'
 import type { Deployments } from './history.js'
@@ -134,7 +134,7 @@ export async function applyStack(
     await confirm('Scale anyway?')
 
   const headers = {
-    ...(options.withRegistryAuth && (await registryHeaders(calls.services))),
+    ...(options.withRegistryAuth && (await buildRegistryHeaders(calls.services))),
     'Idempotency-Key': randomUUID(),
   }
   const apply = () => calls.apply({ basis: plan.basis, author: `${userName()}@${hostname()}` }, headers)

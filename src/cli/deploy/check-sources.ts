@@ -7,7 +7,7 @@ import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { StackSource } from '../../model/objects.js'
 import { commandLine } from '../../model/text/shell.js'
 import { parseTime } from '../../model/text/time.js'
-import { commandWith, projectFlags } from '../compose/flags.js'
+import { buildCommand, projectFlags } from '../compose/flags.js'
 import {
   compareSources,
   hasAnyFile,
@@ -200,7 +200,7 @@ function suggestCommand(
   const lacking = paths.filter((path) => path !== standardInput && !existsSync(path))
   const isUsualEnvFile = envFiles.join() === join(directory, '.env') && !process.env['COMPOSE_ENV_FILES']
   const needsName = projectFlags.projectName !== undefined || !project.isNamedAfterDirectory
-  const command = commandWith({
+  const command = buildCommand({
     projectName: needsName || directory !== project.directory ? name : undefined,
     projectDirectory: dirname(files[0] ?? '') === directory ? undefined : flagPath(directory),
     file: files.map(flagPath),

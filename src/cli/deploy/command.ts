@@ -11,18 +11,18 @@ import {
   formatOption,
   hostOption,
   leaveDataOption,
-  repeated,
-  replicaCounts,
+  collectRepeated,
+  parseReplicaCounts,
 } from '../flags.js'
-import { projectHere, listNamedServices, listStackServices } from '../names/index.js'
+import { findCurrentProject, listNamedServices, listStackServices } from '../names/index.js'
 import { defaultTimeout } from './apply.js'
 import { deploy } from './deploy.js'
 import { awaitDaemon, RetryingClient } from './timeout.js'
 import { getTarget } from '../target.js'
-import { declarationHere } from '../names/declarations.js'
+import { findLocalDeclaration } from '../names/declarations.js'
 
 /** Creates a command with the flags that `skep deploy` and `skep up` share. */
-export function deployingCommand(name: string) {
+export function buildDeployCommand(name: string) {
   return addProjectFlags(new Command(name))
     .option('--no-deps', 'Do not deploy the services that the named ones depend on')
     .option('--build', 'Build every image that has a build, even if it exists or a registry has it')
@@ -42,7 +42,7 @@ export function deployingCommand(name: string) {
       'Replace the containers of the dependencies of the named services',
       false,
     )
-    .option('--scale <SERVICE=N>', 'Set the number of replicas of a service', replicaCounts)
+    .option('--scale <SERVICE=N>', 'Set the number of replicas of a service', parseReplicaCounts)
     .option('-y, --yes', 'Do not ask before --scale lets replicas share files', false)
     .option('--remove-orphans', 'Remove services and networks that the file no longer has', false)
     .addOption(leaveDataOption())
@@ -57,7 +57,7 @@ export function deployingCommand(name: string) {
     .addOption(formatOption('With --dry-run: text for people, or what /skep/v1/stacks/STACK/plan answers'))
 }
 
-export const deployCommand = deployingCommand('deploy')
+export const deployCommand = buildDeployCommand('deploy')
   .summary('Deploy a Compose file, and wait until it runs')
   .description(
     `Deploys a Compose file, which is read as Docker Compose does. Builds its images, shows what changes, applies all of it
@@ -68,7 +68,7 @@ Exits with 0 if every service works, with 1 if it has refused the stack and chan
 failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs but needs attention.`,
   )
   .argument('[SERVICE|STACK...]')
-  .option('-c, --compose-file <FILE>', 'The same as --file, as in docker stack deploy', repeated)
+  .option('-c, --compose-file <FILE>', 'The same as --file, as in docker stack deploy', collectRepeated)
   .option('--prune', 'The same as --remove-orphans', false)
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
@@ -95,8 +95,8 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
  * @throws {Error} if the name may be a mistyped service, which would deploy a second copy of the project.
  */
 async function meansStack(api: DaemonClient, name: string, timeout: string): Promise<boolean> {
-  const isService = declarationHere('services', name) !== undefined
-  const here = projectHere()?.stack
+  const isService = findLocalDeclaration('services', name) !== undefined
+  const here = findCurrentProject()?.stack
   if (name === here) return true
 
   await awaitDaemon(api, parseDurationMs(timeout))

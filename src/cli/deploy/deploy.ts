@@ -32,7 +32,7 @@ import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
 import { flagWording } from './wording.js'
-import { gitMessage } from './git-message.js'
+import { readGitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
 import { env } from '../env.js'
 import { getTarget } from '../target.js'
@@ -94,7 +94,7 @@ export async function deploy(
   const leaveData = (options.leaveData ?? []).map((mount) =>
     mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? toServiceName(name, key) : key)),
   )
-  const message = gitMessage(loaded.directory)
+  const message = readGitMessage(loaded.directory)
   await awaitDaemon(api, parseDurationMs(options.timeout))
   const isWhole = named.length === 0 && !options.keepsImages
   const [{ isDeployer, images, user, environment }, source] = await Promise.all([

@@ -6,7 +6,7 @@ import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'
 import { listSites, type ListedSite } from '../status/site-table.js'
-import { formatRemedy, problemLines, warningLine } from '../status/text.js'
+import { formatRemedy, formatProblemLines, warningLine } from '../status/text.js'
 import type { Result } from './follow.js'
 import type { Report } from './progress.js'
 
@@ -61,7 +61,7 @@ function printRemarks({ report, outcome, canaries }: Result, { stdout, stderr }:
   }
   for (const text of report.warnings) printLine(stderr, warningLine({ text }))
   const { problems } = report
-  const lines = report.outcome === 'troubled' ? problemLines(problems) : problems.map(warningLine)
+  const lines = report.outcome === 'troubled' ? formatProblemLines(problems) : problems.map(warningLine)
   for (const line of lines) printLine(stderr, line)
 }
 

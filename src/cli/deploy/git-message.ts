@@ -19,7 +19,7 @@ async function git(cwd: string, args: readonly string[], variables: NodeJS.Proce
 /**
  * Describes a directory's Git commit, such as `3f2c1ab Add a cart`. `-dirty` follows the hash if tracked files differ.
  */
-export async function gitMessage(directory: string): Promise<string | undefined> {
+export async function readGitMessage(directory: string): Promise<string | undefined> {
   try {
     const mark = (await hasChanges(directory)) ? '-dirty' : ''
     return await git(directory, ['log', '-1', '--no-show-signature', `--format=%h${mark} %<(100,trunc)%s`])
@@ -55,7 +55,7 @@ async function hasChanges(directory: string): Promise<boolean> {
 }
 
 /**
- * Returns the commit in a message from `gitMessage`, if the directory's history lacks it. Returns undefined for a shallow
+ * Returns the commit in a message from `readGitMessage`, if the directory's history lacks it. Returns undefined for a shallow
  * clone, whose history is incomplete anyway.
  */
 export async function findMissingCommit(directory: string, message = ''): Promise<string | undefined> {

@@ -11,7 +11,7 @@ import {
   type ProgressLine,
 } from '../progress-view.js'
 import { listSites } from '../status/site-table.js'
-import { stateWord } from '../status/text.js'
+import { describeState } from '../status/text.js'
 import { formatRelativeTime } from '../times.js'
 
 /** The progress of a deployment, a stack or a service. */
@@ -146,12 +146,16 @@ function buildRow(name: string, report: Report): Row {
     }
   if (outcome === 'failed') return { mark: 'troubled', state, count, reason }
 
-  const up = stateWord({ ...service, state: 'converged' })
+  const up = describeState({ ...service, state: 'converged' })
   if (outcome === 'converged') {
     if (listSites([service]).some(({ certificate }) => certificate === 'ordering'))
       return { state: up, count, reason: 'waits for its certificate' }
     // The API says `failing` for a while after a recovery, and `updating` until the monitor period is over.
-    return { mark: 'done', state: ['failing', 'updating'].includes(state) ? up : stateWord(service), count }
+    return {
+      mark: 'done',
+      state: ['failing', 'updating'].includes(state) ? up : describeState(service),
+      count,
+    }
   }
   if (state === 'stopped') return { state: 'stopping' }
   if (isUndone && state === 'updating') return { state: 'reverting', count, reason }

@@ -10,7 +10,7 @@ import { env } from '../env.js'
  * Builds the `X-Registry-Config` header from the Docker CLI's logins for the registries that the services use.
  * @throws {Error} if a credential helper fails.
  */
-export async function registryHeaders(
+export async function buildRegistryHeaders(
   services: readonly ServiceSpec[],
 ): Promise<Readonly<Record<string, string>>> {
   const credentials = userCredentials()

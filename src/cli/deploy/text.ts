@@ -1,6 +1,6 @@
 import type { DeployPlan, PlannedChange, SpecChange } from '../../routes/schema/types.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { usesLocalImage } from '../../model/images/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { effectSentences, isLasting, type ServiceEffect } from '../../model/stacks/effects.js'
@@ -48,8 +48,8 @@ export function planText(
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),
   ])
   return [
-    ...table(changeRows(changes, shipped)),
-    ...effectLines(effects),
+    ...formatTable(changeRows(changes, shipped)),
+    ...formatEffectLines(effects),
     ...volumeNotes.map((note) => `* ${note}`),
     ...warnings.map((text) => `! ${text}`),
     ...waiting,
@@ -57,7 +57,7 @@ export function planText(
 }
 
 /** Formats what a change does to each service, with one sentence in each line. */
-export function effectLines(effects: readonly ServiceEffect[]): readonly string[] {
+export function formatEffectLines(effects: readonly ServiceEffect[]): readonly string[] {
   return effects.flatMap((effect) =>
     effectSentences(effect).map((text, at) => `${at === 0 ? '>' : ' '} ${text}`),
   )

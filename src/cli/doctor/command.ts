@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import type { Examination, NetworkDiffResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 
 export const doctorCommand = new Command('doctor')
@@ -26,12 +26,12 @@ something is wrong, how to fix it. Exits with 1 if a check failed.`,
       const diff = await call(api, 'GET /skep/v1/network/diff', {
         query: network === true ? {} : { network },
       })
-      printAs(format, diff, diffText(diff))
+      printAs(format, diff, formatDiff(diff))
       if (diff.problem !== '' || diff.differences.length > 0) process.exitCode = 1
       return
     }
     const examination = await call(api, 'GET /skep/v1/doctor', { query: { all } })
-    printAs(format, examination, examinationText(examination))
+    printAs(format, examination, formatExamination(examination))
     if (summarizeFindings(examination) === 'fail') process.exitCode = 1
   })
 
@@ -43,7 +43,7 @@ export function summarizeFindings({ nodes }: Examination): Finding['result'] {
 }
 
 /** Formats the results of `skep doctor`, one paragraph per node. @param isLong false lists only faults. */
-export function examinationText({ nodes }: Examination, isLong = nodes.length === 1): string {
+export function formatExamination({ nodes }: Examination, isLong = nodes.length === 1): string {
   const width = Math.max(...nodes.flatMap(({ findings }) => findings.map(({ check }) => check.length)))
   const paragraphs = nodes.map(({ hostname, findings }) => {
     const others = findings.filter(({ result }) => result !== 'ok')
@@ -68,12 +68,12 @@ function findingLines({ check, result, measured, fix }: Finding, width: number):
 }
 
 /** Formats the differences as a table, with the daemon's warnings. */
-export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
+export function formatDiff({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
   if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
   const lines =
     differences.length === 0
       ? ['No differences.']
-      : table([['NETWORK', 'DIFFERENCE'], ...differences.map(({ network, what }) => [network, what])])
+      : formatTable([['NETWORK', 'DIFFERENCE'], ...differences.map(({ network, what }) => [network, what])])
   return [
     ...warnings.map((warning) => `Warning: ${warning}`),
     ...lines,

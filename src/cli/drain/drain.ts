@@ -7,7 +7,7 @@ import type { NodeResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import type { ShortPath } from '../names/index.js'
 import { readWithRetries, watchMove } from '../volume/move.js'
-import { outcomeText } from '../volume/text.js'
+import { formatOutcome } from '../volume/text.js'
 import { statusLine } from '../progress-view.js'
 import { isInterruption } from '../deploy/timeout.js'
 import { errorText } from '../../model/errors.js'
@@ -86,7 +86,7 @@ export class Drain {
       if (started === undefined) continue
       const result = await watchMove(this.#client, started.id, this.#show)
       this.#results.push(result)
-      this.#say(outcomeText(result, this.#options.short))
+      this.#say(formatOutcome(result, this.#options.short))
       const waiting = result.waiting.filter((replica) => users.includes(replica))
       if (result.state === 'done' && waiting.length > 0)
         this.#fail(`${waiting.join(', ')} did not start on ${result.to.hostname} in time.`)

@@ -1,4 +1,4 @@
-import { containerCommand, hostOption, repeated, wholeNumber } from '../flags.js'
+import { containerCommand, hostOption, collectRepeated, wholeNumber } from '../flags.js'
 import { mustKnowNodes } from '../names/index.js'
 import { findContainers } from './container.js'
 import { runInContainer } from './session.js'
@@ -12,7 +12,7 @@ Compose project, SERVICE may be the name in the file. A container_name works eve
 input, and a terminal if you have one.`,
   )
   .argument('<SERVICE>')
-  .argument('<COMMAND...>', '', repeated)
+  .argument('<COMMAND...>', '', collectRepeated)
   .option('--index <N>', 'The replica to use', wholeNumber(1))
   .option('--node <NODE>', 'Use a replica on this node')
   .option('-d, --detach', 'Do not wait for the command')

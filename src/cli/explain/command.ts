@@ -7,7 +7,7 @@ import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findServices } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { listTasks, newestFirst } from '../../deploy/tasks.js'
 import { connect } from '../target.js'
 
@@ -26,7 +26,7 @@ each reason to wait. If no task waits, explains the newest one.`,
     const explanations = await Promise.all(
       taskIds.map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
     )
-    printAs(format, explanations, explanations.map(explanationText).join('\n\n'))
+    printAs(format, explanations, explanations.map(formatExplanation).join('\n\n'))
   })
 
 /**
@@ -71,7 +71,7 @@ export function chooseTasks(
 type NodeVerdict = Explanation['nodes'][number]
 
 /** Formats an explanation as a summary and a table of nodes. */
-export function explanationText(explanation: Explanation): string {
+export function formatExplanation(explanation: Explanation): string {
   const { taskName, summary, strategy, nodes, nodeId, localData } = explanation
   const rows = nodes.map((node) => [
     nodeName(node, nodes),
@@ -100,7 +100,7 @@ export function explanationText(explanation: Explanation): string {
   ]
   return nodes.length === 0
     ? `${lines.join('\n')}\nThere are no nodes.`
-    : [...lines, '', ...table([header, ...rows])].join('\n')
+    : [...lines, '', ...formatTable([header, ...rows])].join('\n')
 }
 
 /** Returns a node's hostname, and adds its ID if several nodes share the hostname. */

@@ -4,9 +4,9 @@ import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
-import { historyText } from '../change-text.js'
-import { findService, stackHere } from '../names/index.js'
-import { table } from '../table.js'
+import { formatHistory } from '../change-text.js'
+import { findService, getCurrentStack } from '../names/index.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 import { formatAge } from '../times.js'
 import { mustMeanStack } from '../names/declarations.js'
@@ -26,7 +26,7 @@ was changed. The values of environment variables are not shown. Without a name, 
     ),
   )
   .action(async (given, { format }) => {
-    const wanted = given ?? stackHere()
+    const wanted = given ?? getCurrentStack()
     const api = connect()
 
     const stack = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id: wanted }))
@@ -37,7 +37,7 @@ was changed. The values of environment variables are not shown. Without a name, 
     const history = await call(api, 'GET /skep/v1/services/{id}/history', {
       id: await findService(api, wanted),
     })
-    printAs(format, history, historyText(history))
+    printAs(format, history, formatHistory(history))
   })
 
 /** Formats a stack's history as a table, with one line per service change. */
@@ -55,5 +55,5 @@ function stackHistoryText({ deployments }: StackHistory): string {
     rows.push([title, formatAge(setAt), author ?? '', ...first])
     for (const cells of more) rows.push(['', '', '', ...cells])
   }
-  return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
+  return formatTable([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
 }

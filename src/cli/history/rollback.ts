@@ -5,11 +5,11 @@ import { argv, inline } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { changeTexts } from '../change-text.js'
 import { applyStack, defaultTimeout, exitCodes, followService, rollbackCalls } from '../deploy/apply.js'
-import { effectLines } from '../deploy/text.js'
+import { formatEffectLines } from '../deploy/text.js'
 import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
 import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumber } from '../flags.js'
 import { mustMeanStack } from '../names/declarations.js'
-import { findService, listServices, stackHere } from '../names/index.js'
+import { findService, listServices, getCurrentStack } from '../names/index.js'
 import { expandMount, listNamedObjects } from '../names/resolve.js'
 import { getTarget } from '../target.js'
 import type { SpecsHistory } from '../../routes/schema/types.js'
@@ -38,7 +38,7 @@ A single service needs --to. The command waits for the services, and has the exi
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the plan of --dry-run as the API returns it'))
   .action(async (given, options) => {
-    const wanted = given ?? stackHere()
+    const wanted = given ?? getCurrentStack()
     const api = new RetryingClient(getTarget().endpoint)
     await awaitDaemon(api, parseDurationMs(options.timeout))
 
@@ -87,7 +87,7 @@ async function rollBackService(api: RetryingClient, wanted: string, options: Rol
 
   if (options.dryRun) {
     const plan = await call(api, 'POST /skep/v1/services/{id}/rollback/plan', { id: name, query })
-    const lines = [...changeTexts(plan.changes), ...effectLines(plan.effects)]
+    const lines = [...changeTexts(plan.changes), ...formatEffectLines(plan.effects)]
     printAs(format, plan, lines.join('\n'))
     if (plan.changes.length + plan.effects.length > 0) process.exitCode = exitCodes.changes
     return

@@ -3,13 +3,13 @@ import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
 import { contextUrl } from './context.js'
 import type { HostInventory } from './facts.js'
-import { packageText } from './install.js'
+import { formatPackage } from './install.js'
 import {
   choosePromoted,
   isBeingPromoted,
   isSpare,
   isVoter,
-  nodeWord,
+  describeNode,
   wantedManagers,
   type NodeInventory,
 } from './swarm.js'
@@ -181,7 +181,7 @@ function planInstallation(
   if (situation.usesEncryption && host.hasWireGuard === '' && format !== '' && !isInDockerSwarm(host))
     steps.push({ destination, kind: 'wireguard', format, text: 'install WireGuard' })
   if (file !== undefined)
-    steps.push({ destination, kind: 'skep', file, text: `install ${packageText(file)}` })
+    steps.push({ destination, kind: 'skep', file, text: `install ${formatPackage(file)}` })
   if (isStuck(host)) steps.push({ destination, kind: 'leave', text: 'give up its unfinished join' })
   if (isNew && switchesSocket(host))
     steps.push({ destination, kind: 'socket', text: "let skepd serve Docker's socket" })
@@ -223,7 +223,7 @@ function listNotes(situation: Situation, managers: number): string[] {
   const ips = addresses.filter((ip) => isIP(ip) !== 0)
   if (newcomers.length > 0 && ips.length > 1) {
     const unexamined = nodes.filter(({ id, ip }) => ip !== '' && !hosts.some(({ nodeId }) => nodeId === id))
-    const otherNames = unexamined.map(({ id }) => nodeWord(nodes, id))
+    const otherNames = unexamined.map(({ id }) => describeNode(nodes, id))
     // Only the backup knows whether a lost swarm was encrypted. An unencrypted swarm may have encrypted networks.
     const needsOnlyTunnel = situation.isEncrypted ?? (usesEncryption && rebuild === undefined)
     const udpPorts = needsOnlyTunnel ? [tunnelPort] : [dataPort, tunnelPort]

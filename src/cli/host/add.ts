@@ -6,7 +6,7 @@ import { wantsEncryption } from '../../model/networks/encryption.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'
 import { call } from '../../routes/call.js'
-import { examinationText, summarizeFindings } from '../doctor/command.js'
+import { formatExamination, summarizeFindings } from '../doctor/command.js'
 import { pause } from '../env.js'
 import { findManagerIp, orderPromotions, planAdd, type AddInput, type AddStep } from './add-plan.js'
 import { examineContext, fetchNodeId, saveContext } from './context.js'
@@ -16,7 +16,7 @@ import { joinSwarm } from './join.js'
 import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
 import { sshHost, type SshHost } from './ssh-host.js'
-import { managersOfContext, findSurvivors } from './survivors.js'
+import { listManagersOfContext, findSurvivors } from './survivors.js'
 import {
   awaitNode,
   chooseDemoted,
@@ -82,7 +82,7 @@ export class HostAdder {
 
     const hasJoined = plan.steps.some(({ kind }) => kind === 'join')
     const examination = await runDoctor(this.#manager, hasJoined)
-    getPrinter(this.#options)(examinationText(examination, false))
+    getPrinter(this.#options)(formatExamination(examination, false))
     if (this.#options.restore !== undefined) {
       const works = await reportRebuild(this.#manager, input.hosts, !this.#isIncomplete)
       if (!works) return 1
@@ -119,7 +119,7 @@ export class HostAdder {
         )
       if (!isReadOnly) return input
     } else if (newContext === undefined) {
-      const [survivor] = await findSurvivors(managersOfContext(context))
+      const [survivor] = await findSurvivors(listManagersOfContext(context))
       if (survivor !== undefined)
         throw new Error(
           `nothing has changed, because the swarm of the context "${context}" still runs on ${survivor}. See "If an old host still runs" in docs/backups.md. To restore another swarm, add --context NAME`,

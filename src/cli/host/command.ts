@@ -8,7 +8,7 @@ import { toEnvironment } from '../../model/backups/backups.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape, versionShape } from '../../client/responses.js'
 import { formatIp, parseIp } from '../../model/networks/ip.js'
-import { formatOption, hostOption, repeated } from '../flags.js'
+import { formatOption, hostOption, collectRepeated } from '../flags.js'
 import { readKeyFile } from '../key-file.js'
 import {
   connect,
@@ -40,7 +40,7 @@ export function newHostCommand(
     .option(
       '--package <FILE>',
       'A .deb or .rpm of Skep, or a directory with some. Can be repeated (default: those of "npm run package", or this host’s, or each host builds one)',
-      repeated,
+      collectRepeated,
     )
     .option('-y, --yes', 'Do not ask', false)
     .option('--dry-run', 'Only show the plan', false)
@@ -179,7 +179,7 @@ function readRestoreFiles(
 
 function addDestination(text: string, earlier: readonly string[] = []): readonly string[] {
   if (!isDestination(text)) throw new InvalidArgumentError('It must be [USER@]HOST[:PORT].')
-  return repeated(text, earlier)
+  return collectRepeated(text, earlier)
 }
 
 /**

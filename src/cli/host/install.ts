@@ -35,7 +35,7 @@ unshare --net ip link add wg0 type wireguard || ${install} wireguard-go
 }
 
 /** Names a package in a plan. */
-export const packageText = ({ path, source, release }: PackageFile): string =>
+export const formatPackage = ({ path, source, release }: PackageFile): string =>
   source === undefined
     ? path
     : `Skep ${release}, built there in ${buildImage} from the last commit in ${source}`

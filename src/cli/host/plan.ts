@@ -1,5 +1,5 @@
 import { confirm } from '../ask.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 
 export interface SshStep {
   readonly destination: string
@@ -34,7 +34,7 @@ export async function approve(plan: HostPlan, options: PlanOptions): Promise<boo
   if (options.format === 'json') console.log(JSON.stringify(plan, undefined, 2))
   if (obstacles.length > 0) throw new Error(['nothing has changed, because:', ...obstacles].join('\n  '))
   const print = getPrinter(options)
-  const rows = table([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])
+  const rows = formatTable([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])
   print([steps.length === 0 ? 'Nothing to change.' : rows.join('\n'), ...notes].join('\n\n'))
   if (options.dryRun) return false
   if (steps.length > 0 && !options.yes) await confirm('Continue?')

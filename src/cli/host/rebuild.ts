@@ -9,8 +9,8 @@ import { defaultResticImage } from '../../model/backups/backups.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import type { BackupTarget } from '../../model/objects.js'
 import { call } from '../../routes/call.js'
-import { statusText } from '../status/text.js'
-import { table } from '../table.js'
+import { formatStatus } from '../status/text.js'
+import { formatTable } from '../table.js'
 import { followMove } from '../volume/move.js'
 import { followRecoveries } from '../volume/recovery.js'
 import { restoreLostData } from '../volume/restore-lost.js'
@@ -141,7 +141,7 @@ export async function reportRebuild(
       return busy && `${busy.serviceName} does not run yet: ${busy.reason}`
     })
   const status = await readStatus()
-  console.log(statusText(status, false))
+  console.log(formatStatus(status, false))
   return status.converged
 }
 
@@ -184,6 +184,6 @@ export async function describeDnsChanges(
   if (rows.length === 0) return 'The DNS records of all sites already lead here.'
   return [
     'Change these DNS records, or the CDN or load balancer that they lead to:',
-    ...table([['NAME', 'NOW', 'NEW'], ...rows]),
+    ...formatTable([['NAME', 'NOW', 'NEW'], ...rows]),
   ].join('\n')
 }

@@ -10,7 +10,7 @@ import {
   isManager,
   isSpare,
   isVoter,
-  nodeWord,
+  describeNode,
   describeSshRemedy,
   type NodeInventory,
 } from './swarm.js'
@@ -98,7 +98,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
 
   const obstacles = [
     node.role === 'witness' &&
-      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', nodeWord(nodes, node.id)))}`,
+      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', describeNode(nodes, node.id)))}`,
     others.length === 0
       ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force" there`
       : successor === undefined &&

@@ -9,7 +9,7 @@ import { joinGroups } from './install.js'
 import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
-import { demote, examineSwarm, nodeWord, describeSshRemedy, tryPromotion } from './swarm.js'
+import { demote, examineSwarm, describeNode, describeSshRemedy, tryPromotion } from './swarm.js'
 
 /**
  * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
@@ -48,7 +48,7 @@ export async function removeHost(
     async drain() {
       // A node that is down cannot report the end of its tasks.
       const settings = { ...options, short, moveData: true, wait: node.isUp }
-      const { errors } = await new Drain(api, nodeWord(nodes, id), settings).perform()
+      const { errors } = await new Drain(api, describeNode(nodes, id), settings).perform()
       if (errors.length > 0)
         throw new Error(
           [

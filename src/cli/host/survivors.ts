@@ -71,7 +71,7 @@ async function mustBeGone(destination: string, error: string): Promise<void> {
     throw new Error(`no data was restored: ${remedy}`)
 }
 
-export function managersOfContext(name: string): readonly KnownNode[] {
+export function listManagersOfContext(name: string): readonly KnownNode[] {
   const { managers = [] } = readContextHosts(name, process.env).swarm ?? {}
   return managers.map(({ nodeId, url }) => ({ id: nodeId, destination: url.split('/')[2] ?? '' }))
 }

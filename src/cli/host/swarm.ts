@@ -16,14 +16,14 @@ export const sshLabel = 'skep.ssh'
 export const promotionLabel = 'skep.promote'
 
 /** Returns the word for a node in a suggested command: its hostname if that is plain and unique, or else its ID. */
-export function nodeWord(nodes: readonly NodeInventory[], id: string): string {
+export function describeNode(nodes: readonly NodeInventory[], id: string): string {
   const name = nodes.find((node) => node.id === id)?.hostname ?? id
   const isTaken = nodes.some((other) => other.id !== id && [other.id, other.hostname].includes(name))
   return isTaken || !/^\w[\w.-]*$/.test(name) ? id : name
 }
 
 export const describeSshRemedy = (nodes: readonly NodeInventory[], id: string): string =>
-  `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${nodeWord(nodes, id)}`
+  `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${describeNode(nodes, id)}`
 
 const pollMs = 500
 const waitTimeoutMs = 180_000

@@ -1,5 +1,5 @@
 import type { HostInventory } from './facts.js'
-import { packageText } from './install.js'
+import { formatPackage } from './install.js'
 import { compareReleases, choosePackage, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
 import { describeSshRemedy, type NodeInventory, type SwarmInventory } from './swarm.js'
@@ -14,7 +14,7 @@ export interface UpgradeStep extends SshStep {
 const order: readonly NodeInventory['role'][] = ['manager', 'leader', 'worker']
 
 /** Returns the nodes that run an older release, in the order of their upgrade. */
-export function outdatedNodes({ nodes }: SwarmInventory, release: string): readonly NodeInventory[] {
+export function listOutdatedNodes({ nodes }: SwarmInventory, release: string): readonly NodeInventory[] {
   const outdated = nodes
     .filter((node) => compareReleases(node.release, release) < 0)
     .toSorted((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
@@ -39,12 +39,12 @@ export function planUpgrade(
       (node) =>
         `${node.hostname} runs ${node.release}, which is newer than ${release}. Name that package with --package`,
     )
-  for (const node of outdatedNodes(swarm, release)) {
+  for (const node of listOutdatedNodes(swarm, release)) {
     const { id: nodeId, hostname, destination, role } = node
     const file = fileOrObstacle(node, hosts.get(nodeId) ?? 'it was not examined')
     if (typeof file === 'string') obstacles.push(`${hostname}: ${file}`)
     else {
-      const text = `upgrade the ${role} ${hostname} from ${node.release} with ${packageText(file)}`
+      const text = `upgrade the ${role} ${hostname} from ${node.release} with ${formatPackage(file)}`
       steps.push({ destination, nodeId, isManager: role !== 'worker', file, text })
     }
   }
@@ -85,7 +85,11 @@ function findUpgradeBlocker({ nodes, problems }: SwarmInventory): string | undef
 }
 
 /** Says what must still happen after a node's upgrade, before the next one may begin. */
-export function whyNotUpgraded(nodeId: string, release: string, swarm: SwarmInventory): string | undefined {
+export function explainWhyNotUpgraded(
+  nodeId: string,
+  release: string,
+  swarm: SwarmInventory,
+): string | undefined {
   const node = swarm.nodes.find(({ id }) => id === nodeId)
   return node?.isUp === true && node.release === release
     ? findUpgradeBlocker(swarm)

@@ -9,7 +9,7 @@ import { findNewest, packageRemedy, type PackageFile } from './packages.js'
 import { approve, getPrinter } from './plan.js'
 import { sshHost } from './ssh-host.js'
 import { awaitSwarm, examineSwarm } from './swarm.js'
-import { whyNotUpgraded, outdatedNodes, planUpgrade } from './upgrade-plan.js'
+import { explainWhyNotUpgraded, listOutdatedNodes, planUpgrade } from './upgrade-plan.js'
 
 const imagesCommand = 'skep host upgrade --images'
 
@@ -25,12 +25,12 @@ export async function upgradeHosts(
   const release = findNewest(packages)?.release
   if (release === undefined) throw new Error(`there is no package. ${packageRemedy}`)
   const hosts = new Map<string, HostInventory | string>()
-  for (const node of outdatedNodes(await examineSwarm(manager), release)) {
+  for (const node of listOutdatedNodes(await examineSwarm(manager), release)) {
     const host = await examineNodeHost(node)
     hosts.set(node.id, host)
     // An interrupted run has installed the package, so wait for the node to reconnect.
     if (typeof host === 'object' && host.release === release && host.nodeId === node.id)
-      await awaitSwarm(manager, (now) => whyNotUpgraded(node.id, release, now))
+      await awaitSwarm(manager, (now) => explainWhyNotUpgraded(node.id, release, now))
   }
   const swarm = await examineSwarm(manager)
   const plan = planUpgrade(swarm, hosts, packages, release)
@@ -52,7 +52,7 @@ export async function upgradeHosts(
     try {
       await host.attempt(async () => {
         await installSkep(host, step.file, step.isManager ? UnlockKey : '')
-        await awaitSwarm(manager, (now) => whyNotUpgraded(step.nodeId, release, now))
+        await awaitSwarm(manager, (now) => explainWhyNotUpgraded(step.nodeId, release, now))
       })
     } catch (cause) {
       const remedy = 'The upgrade has stopped. Fix this host, and run the command again'

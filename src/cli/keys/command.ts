@@ -12,7 +12,7 @@ import { formatOption, hostOption, printAs } from '../flags.js'
 import { ensureKeyFile, readKeyFile } from '../key-file.js'
 import { statusLine } from '../progress-view.js'
 import { timeText } from '../times.js'
-import { listKeyOwners, listText, planText, listRefusals, resultText } from './text.js'
+import { listKeyOwners, listText, planText, listRefusals, formatResult } from './text.js'
 import { connect } from '../target.js'
 
 const listCommand = new Command('ls')
@@ -44,7 +44,7 @@ again. Exits with 1 unless it has finished, or if a certificate authority has re
   .addOption(formatOption('Text for people, or what /skep/v1/keys answers at the end'))
   .action(async (options) => {
     const list = await rotate(connect(), options)
-    printAs(options.format, list, resultText(list))
+    printAs(options.format, list, formatResult(list))
     if (list.rotation?.nextStep !== undefined || listRefusals(list).length > 0) process.exitCode = 1
   })
 

@@ -2,7 +2,7 @@ import type { KeyKind } from '../../model/cluster/key-rotation.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { timeText } from '../times.js'
 import { formatRemedy } from '../status/text.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 
 /** Returns the names of the objects that have a kind of key, or undefined if the swarm has no such key. */
 export function listKeyOwners({ keys }: KeyList, kind: KeyKind): readonly string[] | undefined {
@@ -23,7 +23,7 @@ export function listText(list: KeyList): string {
     replacedBy === 'skep' ? 'skep keys rotate' : 'you',
     names.join(', ') || '-',
   ])
-  const lines = table([['KEY', 'REPLACED BY', 'OF'], ...rows])
+  const lines = formatTable([['KEY', 'REPLACED BY', 'OF'], ...rows])
   const { rotation } = list
   if (rotation === undefined) return lines.join('\n')
   const state = rotation.nextStep === undefined ? ['It has finished.'] : unfinishedLines(rotation)
@@ -47,7 +47,7 @@ export function planText(list: KeyList): string {
   return lines.join('\n')
 }
 
-export function resultText(list: KeyList): string {
+export function formatResult(list: KeyList): string {
   const { rotation, keys } = list
   const done = keys.filter(({ refusals }) => refusals.length === 0)
   const state =

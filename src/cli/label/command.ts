@@ -3,7 +3,7 @@ import { labelDefinitions, readLabel } from '../../model/labels/index.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call, type Api } from '../../routes/call.js'
 import { pause } from '../env.js'
-import { formatOption, hostOption, repeated } from '../flags.js'
+import { formatOption, hostOption, collectRepeated } from '../flags.js'
 import { connect } from '../target.js'
 import { printUnwrapped } from '../output.js'
 
@@ -28,7 +28,7 @@ Skep reads these labels:
 ${labelLines.join('\n')}`,
   )
   .argument('[KEY=VALUE...]')
-  .option('--rm <KEY>', 'Remove this label (may be repeated)', repeated, [])
+  .option('--rm <KEY>', 'Remove this label (may be repeated)', collectRepeated, [])
   .addOption(hostOption())
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, format }) => {

@@ -21,8 +21,8 @@ import {
 } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
-import { table } from '../table.js'
-import { effectLines } from '../deploy/text.js'
+import { formatTable } from '../table.js'
+import { formatEffectLines } from '../deploy/text.js'
 import { sortDependentsFirst } from './order.js'
 import { loadActiveProject, orphansOption, select } from './select.js'
 import { newId } from '../../env/id.js'
@@ -30,7 +30,7 @@ import { env } from '../env.js'
 import { connect } from '../target.js'
 import { formatRelativeTime } from '../times.js'
 import { readStates } from '../status/states.js'
-import { declarationHere } from '../names/declarations.js'
+import { findLocalDeclaration } from '../names/declarations.js'
 
 type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
 type RemovalPlan = RouteResponse<'POST /skep/v1/stacks/{id}/remove/plan'>
@@ -110,7 +110,7 @@ export const rmCommand = new Command('rm')
   })
 
 const areInComposeFile = (names: readonly string[]) =>
-  names.every((name) => declarationHere('services', name) !== undefined)
+  names.every((name) => findLocalDeclaration('services', name) !== undefined)
 
 async function remove(
   api: DaemonClient,
@@ -356,8 +356,8 @@ function removalText({ changes, effects = [], volumes, warnings }: Removal): str
     rows.push(action === 'remove' ? [...row, describeLastBackup(volume, formatRelativeTime)] : row)
   }
   return [
-    ...table(rows),
-    ...effectLines(effects),
+    ...formatTable(rows),
+    ...formatEffectLines(effects),
     ...warnings.map((text) => `! the list may be incomplete: ${text}`),
   ].join('\n')
 }

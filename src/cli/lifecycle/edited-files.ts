@@ -14,7 +14,7 @@ import { checkSources } from '../deploy/check-sources.js'
 import { fetchDeployments, type Deployments } from '../deploy/history.js'
 import { readPath } from '../deploy/read-path.js'
 import { readIfThere } from '../files.js'
-import { projectHere, expandToServices, type StackOrService } from '../names/index.js'
+import { findCurrentProject, expandToServices, type StackOrService } from '../names/index.js'
 import { isUntouched, describeGitLag, findPlannedName, storeFiles } from './checkout.js'
 import { loadActiveProject } from './select.js'
 
@@ -38,7 +38,7 @@ export async function applyEditedFiles(
   subjects: readonly StackOrService[],
   applies: boolean,
 ): Promise<boolean> {
-  const stack = projectHere()?.stack
+  const stack = findCurrentProject()?.stack
   if (stack === undefined) return true
   const candidates = await expandToServices(api, subjects)
   const services = candidates.filter(

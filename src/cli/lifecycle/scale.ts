@@ -4,8 +4,8 @@ import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { confirm } from '../ask.js'
 import { followReplicas } from '../deploy/apply.js'
-import { effectLines } from '../deploy/text.js'
-import { hostOption, replicaCounts } from '../flags.js'
+import { formatEffectLines } from '../deploy/text.js'
+import { hostOption, parseReplicaCounts } from '../flags.js'
 import { findSubject } from '../names/index.js'
 import { connect } from '../target.js'
 
@@ -15,7 +15,7 @@ export const scaleCommand = new Command('scale')
     `Adds or removes replicas of the release that is deployed. Asks before they begin to share files. Waits for them,
 and has the exit codes of 'skep deploy'.`,
   )
-  .argument('<SERVICE=N...>', '', replicaCounts)
+  .argument('<SERVICE=N...>', '', parseReplicaCounts)
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
@@ -27,7 +27,7 @@ and has the exit codes of 'skep deploy'.`,
     const sharing = updates.flatMap(({ effects }) =>
       effects.filter(({ sharedData }) => sharedData.length > 0),
     )
-    for (const line of effectLines(sharing)) console.error(line)
+    for (const line of formatEffectLines(sharing)) console.error(line)
     if (sharing.length > 0 && !yes) await confirm('Scale anyway?')
     for (const { effects: _, ...update } of updates) {
       const { Warnings } = await call(api, 'POST /services/{id}/update', update)

@@ -5,7 +5,13 @@ import { errorText } from '../../model/errors.js'
 import type { Api } from '../../routes/call.js'
 import { locateHere, NoComposeFile } from '../compose/locate.js'
 import { loadProject, removesOrphans } from '../compose/project.js'
-import { findSubject, NotDeployed, expandToServices, stackHere, type StackOrService } from '../names/index.js'
+import {
+  findSubject,
+  NotDeployed,
+  expandToServices,
+  getCurrentStack,
+  type StackOrService,
+} from '../names/index.js'
 
 export const orphansOption = () =>
   new Option('--remove-orphans', 'Also take the services that the Compose file does not list').default(false)
@@ -56,7 +62,7 @@ function skipUndeployed(error: unknown): readonly StackOrService[] {
 
 /** Selects the whole stack. If it has orphans or services of an inactive profile, selects only the other services. */
 async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly StackOrService[]> {
-  const stack = stackHere()
+  const stack = getCurrentStack()
   const project = loadActiveProject()
   if (project === undefined) return [{ kind: 'stack', name: stack }]
   const takesOrphans = removeOrphans || removesOrphans(project)

@@ -10,7 +10,7 @@ import { asService } from '../names/index.js'
 import { operate } from './operate.js'
 import { printLogs } from '../logs/command.js'
 import { defaultTimeout, exitCodes, followReplicas } from '../deploy/apply.js'
-import { deployingCommand } from '../deploy/command.js'
+import { buildDeployCommand } from '../deploy/command.js'
 import { deploy, deployMissing } from '../deploy/deploy.js'
 import { RetryingClient } from '../deploy/timeout.js'
 import { env, pause } from '../env.js'
@@ -19,7 +19,7 @@ import { getTarget } from '../target.js'
 const pollMs = 1000
 const interruptedCode = 130
 
-export const upCommand = deployingCommand('up')
+export const upCommand = buildDeployCommand('up')
   .summary('Deploy a Compose file, and return when Compose would')
   .description(
     `Deploys as 'skep deploy' does, and has its exit codes. As in Compose, it builds only the images that are missing.

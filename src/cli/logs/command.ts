@@ -8,11 +8,11 @@ import { argv, inline } from '../../model/text/shell.js'
 import { parseTime } from '../../model/text/time.js'
 import { call, open } from '../../routes/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
-import { findDeployed, expandToServices, stackHere } from '../names/index.js'
+import { findDeployed, expandToServices, getCurrentStack } from '../names/index.js'
 import { isStdoutOpen, printUnwrapped } from '../output.js'
-import { momentMs } from '../times.js'
+import { parseMomentMs } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
-import { byTime, mergeLogs, outdatedTasks, parseLine, type LogLine } from './lines.js'
+import { byTime, mergeLogs, listOutdatedTasks, parseLine, type LogLine } from './lines.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
 
@@ -55,7 +55,8 @@ too. Without a name, prints those of this directory's Compose project. Exits wit
     const api = connect()
     if (until <= since) throw new Error('--until must be later than --since')
     const named = await Promise.all(names.map((name) => findDeployed(api, name)))
-    const here = names.length > 0 ? [] : await expandToServices(api, [{ kind: 'stack', name: stackHere() }])
+    const here =
+      names.length > 0 ? [] : await expandToServices(api, [{ kind: 'stack', name: getCurrentStack() }])
     const services = [...new Set(named.flat()), ...here.map(({ name }) => name)]
     if (index !== undefined) {
       for (const name of services) {
@@ -142,7 +143,7 @@ async function* readService(
     listTasks(api, { service: [service] }),
     open(api, 'GET /services/{id}/logs', { id: service, query, signal }),
   ])
-  const outdated = new Set(all ? [] : outdatedTasks(tasks).map(({ ID }) => ID))
+  const outdated = new Set(all ? [] : listOutdatedTasks(tasks).map(({ ID }) => ID))
   const replicas = new Map<string, string>()
   for (const { ID, Slot } of tasks) {
     if (Slot) replicas.set(ID, `${service}.${Slot}`)
@@ -176,5 +177,5 @@ async function fetchSlot(api: DaemonClient, id: string): Promise<string | number
 
 /** Parses `--since` and `--until`. Like Docker, it accepts Unix seconds. It refuses other numbers, such as `30` for `30m`. */
 function unixSeconds(text: string): number {
-  return /^(0|\d{9,10})(\.\d+)?$/.test(text) ? Number(text) : momentMs(text, env.nowMs()) / 1000
+  return /^(0|\d{9,10})(\.\d+)?$/.test(text) ? Number(text) : parseMomentMs(text, env.nowMs()) / 1000
 }

@@ -58,7 +58,7 @@ export async function* mergeLogs<Line extends Pick<LogLine, 'time'>>(
 }
 
 /** Returns the ended tasks of a service's earlier releases. The newest task with a container defines the current one. */
-export function outdatedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
+export function listOutdatedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   const created = newestFirst(tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID))
   const currentSpec = created[0]?.Spec
   const firstOutdated = created.findIndex(({ Spec }) => !isDeepStrictEqual(Spec, currentSpec))

@@ -8,7 +8,7 @@ import {
   type MigrationStatus,
 } from '../../migrate/protocol.js'
 import { ask, confirm } from '../ask.js'
-import { formatOption, printAs, repeated } from '../flags.js'
+import { formatOption, printAs, collectRepeated } from '../flags.js'
 import { readKeyFile } from '../key-file.js'
 import { ProgressView } from '../progress-view.js'
 import { env, pause } from '../env.js'
@@ -35,7 +35,7 @@ terminal, the same command shows the progress again.`,
   .option(
     '--skip <HOST>',
     'Continue without a host that will never start again. Can be repeated',
-    repeated,
+    collectRepeated,
     [],
   )
   .option('--key-file <FILE>', "File with the swarm's unlock key, if this manager is locked")
@@ -58,7 +58,7 @@ terminal, the same command shows the progress again.`,
     let report: MigrationReport | undefined
     if (!continues || (dryRun && goal !== 'switch')) {
       report = (await call('/check', request)) as MigrationReport
-      print(reportText(report))
+      print(formatReport(report))
       if (dryRun || report.obstacles.length > 0) return conclude(report, format)
       if (!yes) await confirm(goalTexts[goal].question)
       print('')
@@ -67,7 +67,7 @@ terminal, the same command shows the progress again.`,
       // The start checks again, and may find obstacles that are new.
       const recheck = (await call('/start', request)) as MigrationReport | null
       if (recheck !== null && recheck.obstacles.length > 0) {
-        print(reportText(recheck))
+        print(formatReport(recheck))
         return conclude(recheck, format)
       }
     }
@@ -113,7 +113,7 @@ async function watch(show: (lines: readonly string[]) => void): Promise<Migratio
   for (;;) {
     const { progress } = (await call('/status')) as MigrationStatus
     if (progress === undefined) throw new Error('this host no longer coordinates the migration')
-    show(progressLines(progress))
+    show(formatProgressLines(progress))
     if (progress.isDone) return progress
     await pause(pollMs)
   }
@@ -153,7 +153,7 @@ const goalTexts: Readonly<Record<Goal, Record<'summary' | 'question' | 'done', s
   },
 }
 
-export function reportText(report: MigrationReport): string {
+export function formatReport(report: MigrationReport): string {
   const { goal, summary, differences, networkFaults, lostChanges, lostContainers, obstacles } = report
   const section = (title: string, items: readonly string[]) =>
     items.length === 0 ? [] : [[`${title}:`, ...items.map((item) => `  - ${item}`)].join('\n')]
@@ -171,7 +171,7 @@ export function reportText(report: MigrationReport): string {
 }
 
 /** Returns one line for each host. */
-export const progressLines = ({ hosts }: MigrationProgress): readonly string[] =>
+export const formatProgressLines = ({ hosts }: MigrationProgress): readonly string[] =>
   alignColumns(
     hosts.map(({ hostname, state, problem }) => [
       hostname,

@@ -2,19 +2,19 @@
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { NoComposeFile } from '../compose/locate.js'
 import { findDeclaration } from '../compose/project.js'
-import { projectHere, readHere } from './here.js'
+import { findCurrentProject, readHere } from './here.js'
 
 /** Finds a service or volume in this directory's project. @throws {ComposeError} if an invalid file may declare it. */
-export function declarationHere(section: 'services' | 'volumes', key: string) {
+export function findLocalDeclaration(section: 'services' | 'volumes', key: string) {
   // If the project does not load, skip its env files: a mistake there must neither hide short names nor block full ones.
-  const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
+  const variables = findCurrentProject() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
   return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
 }
 
 /** @throws {Error} if the name of another stack is also that of a service in this directory's project. */
 export function mustMeanStack(name: string): void {
-  const here = projectHere()?.stack
-  if (here !== undefined && here !== name && declarationHere('services', name) !== undefined)
+  const here = findCurrentProject()?.stack
+  if (here !== undefined && here !== name && findLocalDeclaration('services', name) !== undefined)
     throw new Error(
       `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this directory`,
     )

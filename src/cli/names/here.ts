@@ -8,7 +8,7 @@ import { resolveProjectName } from '../compose/project-name.js'
 import type { CurrentProject } from './resolve.js'
 
 /** Returns the Compose project of this command, from its files, or else from `-p` or `COMPOSE_PROJECT_NAME`. */
-export function projectHere(): CurrentProject | undefined {
+export function findCurrentProject(): CurrentProject | undefined {
   const directories = { workingDirectory: process.cwd(), home: homedir() }
   const fromFiles = readHere((source) => ({
     stack: source.name ?? resolveProjectName(source),
@@ -46,8 +46,8 @@ export function readHere<T>(
 }
 
 /** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
-export function stackHere(): string {
-  const stack = projectHere()?.stack ?? readHere(resolveProjectName, NoComposeFile)
+export function getCurrentStack(): string {
+  const stack = findCurrentProject()?.stack ?? readHere(resolveProjectName, NoComposeFile)
   if (stack === undefined) throw new Error('this directory has no Compose project: name a service or a stack')
   return stack
 }

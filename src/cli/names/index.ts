@@ -19,9 +19,9 @@ import {
 } from './resolve.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import type { ListFilters } from '../../model/filters.js'
-import { projectHere, stackHere } from './here.js'
+import { findCurrentProject, getCurrentStack } from './here.js'
 
-export { projectHere, stackHere }
+export { findCurrentProject, getCurrentStack }
 
 /** Every command looks up its arguments here. Each function throws `UnknownName` for a name that matches nothing. */
 
@@ -61,7 +61,7 @@ export async function listNamedServices(
 
 /** Lists the services of this directory's project. */
 async function listProjectServices(api: Api): Promise<readonly ListedService[]> {
-  const stack = projectHere()?.stack
+  const stack = findCurrentProject()?.stack
   return stack === undefined ? [] : listStackServices(api, stack)
 }
 
@@ -75,7 +75,7 @@ async function listCandidates(
   preferred: StackOrService['kind'],
 ): Promise<readonly ListedService[]> {
   const findKind = (services: readonly ListedService[]) =>
-    resolveName(listNamedObjects(services), wanted, projectHere(), preferred)?.kind
+    resolveName(listNamedObjects(services), wanted, findCurrentProject(), preferred)?.kind
   const projectServices = await listProjectServices(api)
   if (findKind(projectServices) === preferred) return projectServices
 
@@ -96,7 +96,7 @@ async function listCandidates(
 
 function lookUp(services: readonly KnownService[], wanted: string, preferred: StackOrService['kind']) {
   const objects = listNamedObjects(services)
-  const here = projectHere()
+  const here = findCurrentProject()
   const byName = resolveName(objects, wanted, here, preferred)
   if (byName !== undefined) return byName
 
@@ -147,7 +147,7 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
  */
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const services = await listCandidates(api, wanted, 'service')
-  const stack = projectHere()?.stack
+  const stack = findCurrentProject()?.stack
   const isDeployedHere =
     stack !== undefined &&
     services.some(
@@ -156,7 +156,7 @@ async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   // Read the Compose files only if necessary, because that takes longer than the rest of `skep exec`.
   if (isDeployedHere || !(await isDeclaredService(wanted))) return lookUp(services, wanted, 'service')
   throw new NotDeployed(
-    `service ${wanted} of project ${stackHere()} is not deployed: see 'skep ps'. If its stack has another name, add -p`,
+    `service ${wanted} of project ${getCurrentStack()} is not deployed: see 'skep ps'. If its stack has another name, add -p`,
   )
 }
 
@@ -223,7 +223,7 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
   }
 
   const others = otherNames.map((name): NamedObject => ({ kind: 'data', name, services: [], data: [name] }))
-  return names.map((name) => resolveDataName([...mounted, ...others], name, projectHere()))
+  return names.map((name) => resolveDataName([...mounted, ...others], name, findCurrentProject()))
 }
 
 /** Like `findData`, for a command that must change only one volume or path. Returns an absolute path as it is. */
@@ -257,8 +257,8 @@ export async function shortPaths(api: Api): Promise<ShortPath> {
 }
 
 async function isDeclaredService(key: string): Promise<boolean> {
-  const { declarationHere } = await import('./declarations.js')
-  return declarationHere('services', key) !== undefined
+  const { findLocalDeclaration } = await import('./declarations.js')
+  return findLocalDeclaration('services', key) !== undefined
 }
 
 function requireSingle(wanted: string, names: readonly string[]): string {

@@ -9,7 +9,7 @@ import { readProject } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
 import { Builder } from '../deploy/builder.js'
 import { getBuildEngine } from '../deploy/deploy.js'
-import { buildOnOption, choiceOption, hostOption, repeated } from '../flags.js'
+import { buildOnOption, choiceOption, hostOption, collectRepeated } from '../flags.js'
 import { connect } from '../target.js'
 
 export const pullCommand = new Command('pull')
@@ -50,10 +50,10 @@ export const buildCommand = new Command('build')
   .description(`Builds on the manager, and changes no service. 'skep up' then deploys these images.`)
   .argument('[SERVICE...]')
   .option('--with-dependencies', 'Also build for the services that the named ones depend on', false)
-  .option('--build-arg <NAME=VALUE>', 'Set a variable of the build', repeated)
+  .option('--build-arg <NAME=VALUE>', 'Set a variable of the build', collectRepeated)
   .option('--no-cache', 'Repeat every step')
   .option('--pull', 'Get the newest base images', false)
-  .option('--ssh <KEY>', 'Let the build use an SSH agent or key, such as default', repeated)
+  .option('--ssh <KEY>', 'Let the build use an SSH agent or key, such as default', collectRepeated)
   .option('-q, --quiet', 'Print no progress', false)
   .addOption(buildOnOption())
   .addOption(hostOption())

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { call } from '../../routes/call.js'
 import { hostOption, tableFormatOption } from '../flags.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 
 export const lsCommand = new Command('ls')
@@ -27,5 +27,7 @@ export const lsCommand = new Command('ls')
     if (quiet) for (const { Name } of rows) console.log(Name)
     else if (format === 'json') console.log(JSON.stringify(rows))
     else
-      console.log(table([['NAME', 'STATUS'], ...rows.map(({ Name, Status }) => [Name, Status])]).join('\n'))
+      console.log(
+        formatTable([['NAME', 'STATUS'], ...rows.map(({ Name, Status }) => [Name, Status])]).join('\n'),
+      )
   })

@@ -3,7 +3,7 @@ import { byteText } from '../../model/text/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 
 export const pruneCommand = new Command('prune')
@@ -56,6 +56,8 @@ function pruneText({ nodes }: PruneResult, dryRun: boolean): string {
     ]),
   )
   const list =
-    images.length === 0 ? [] : ['', ...table([['NODE', dryRun ? 'WOULD REMOVE' : 'REMOVED'], ...images])]
-  return [...table([header, ...rows]), ...list].join('\n')
+    images.length === 0
+      ? []
+      : ['', ...formatTable([['NODE', dryRun ? 'WOULD REMOVE' : 'REMOVED'], ...images])]
+  return [...formatTable([header, ...rows]), ...list].join('\n')
 }

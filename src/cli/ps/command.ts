@@ -3,16 +3,16 @@ import { tolerating } from '../../client/daemon-client.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import { formatAge } from '../times.js'
-import { hostOption, repeated, tableFormatOption } from '../flags.js'
+import { hostOption, collectRepeated, tableFormatOption } from '../flags.js'
 import {
   findDeployed,
   listNamedServices,
   listServices,
   listStackServices,
-  projectHere,
+  findCurrentProject,
 } from '../names/index.js'
 import { readStates } from '../status/states.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { lastContainers, replicaRows, statusInCompose, type RowSources, type Row } from './rows.js'
 import { connect } from '../target.js'
 
@@ -32,8 +32,8 @@ directory, it lists the whole swarm.`,
     false,
   )
   .option('--services', 'Only print the names of their services', false)
-  .option('--status <STATUS>', "Only the replicas with this status, in Compose's words", repeated)
-  .option('--filter <status=STATUS>', 'The same as --status', repeated)
+  .option('--status <STATUS>', "Only the replicas with this status, in Compose's words", collectRepeated)
+  .option('--filter <status=STATUS>', 'The same as --status', collectRepeated)
   .addOption(hostOption())
   .addOption(tableFormatOption())
   .action(async (names, { all, quiet, services, status = [], filter = [], format }) => {
@@ -50,7 +50,7 @@ directory, it lists the whole swarm.`,
       const containers = lastContainers(allRows).filter(
         (row) => isWanted(row) && (showsOneOffs || !row.isOneOff),
       )
-      const stack = projectHere()?.stack
+      const stack = findCurrentProject()?.stack
       const texts = containers.map(async (row) => {
         if (quiet) return row.containerId
         if (services) return withoutPrefix(row.service, stack)
@@ -70,7 +70,7 @@ function formatRows(rows: readonly Row[]): string {
   const cells = [header]
   for (const { name, image, node = '-', status, since, ports, error = '' } of rows)
     cells.push([name, image, node, status, formatAge(since), ports.join(', '), error])
-  return table(cells).join('\n')
+  return formatTable(cells).join('\n')
 }
 
 const withoutPrefix = (name: string, stack?: string) =>
@@ -110,7 +110,7 @@ export async function readRows(api: Api, names: readonly string[], all: boolean)
 }
 
 async function readServices(api: Api, names: readonly string[]): Promise<Omit<RowSources, 'nodes'>> {
-  const stack = names.length === 0 ? projectHere()?.stack : undefined
+  const stack = names.length === 0 ? findCurrentProject()?.stack : undefined
   if (names.length === 0 && stack === undefined) {
     const [services, status, tasks] = await Promise.all([
       listServices(api),

@@ -4,7 +4,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { runDocker } from '../exec/docker.js'
 import { choiceOption, hostOption, tableFormatOption, wholeNumber } from '../flags.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { readRows } from './command.js'
 import { lastContainers, statusInCompose } from './rows.js'
 import { connect } from '../target.js'
@@ -54,7 +54,7 @@ export const imagesCommand = new Command('images')
       stripAlgorithm(row).slice(0, 12),
     ])
     if (quiet) for (const id of new Set(rows.map(stripAlgorithm))) console.log(id)
-    else console.log(table([['NAME', 'IMAGE', 'ID'], ...cells]).join('\n'))
+    else console.log(formatTable([['NAME', 'IMAGE', 'ID'], ...cells]).join('\n'))
   })
 
 export const statsCommand = new Command('stats')

@@ -4,7 +4,7 @@ import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findServices } from '../names/index.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 
 export const rebalanceCommand = new Command('rebalance')
@@ -32,11 +32,11 @@ service or on the swarm ('skep label'), this happens by itself.`,
       moves: parts.flatMap(({ moves }) => moves),
       obstacles: parts.flatMap(({ obstacles }) => obstacles),
     }
-    printAs(format, response, rebalanceText(response))
+    printAs(format, response, formatRebalance(response))
   })
 
 /** Formats the moves as a table, followed by the reasons why other services do not move. */
-export function rebalanceText({
+export function formatRebalance({
   dryRun,
   moves,
   obstacles,
@@ -49,7 +49,7 @@ export function rebalanceText({
     const verb = dryRun ? 'would move' : 'will move'
     const rows = moves.map((move) => [move.taskName, move.fromHostname, move.toHostname, move.reason])
     lines.push(`${counted(moves.length, 'task')} of ${counted(serviceCount, 'service')} ${verb}:`, '')
-    lines.push(...table([['TASK', 'FROM', 'TO', 'WHY'], ...rows]))
+    lines.push(...formatTable([['TASK', 'FROM', 'TO', 'WHY'], ...rows]))
   }
 
   if (obstacles.length > 0) lines.push('', 'Not moved:')

@@ -12,7 +12,7 @@ import {
   containerCommand,
   formatOption,
   hostOption,
-  repeated,
+  collectRepeated,
 } from '../flags.js'
 import { cronLabel } from '../../model/services/cron.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
@@ -22,8 +22,8 @@ import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import { loadActiveProject } from '../lifecycle/select.js'
-import { declarationHere } from '../names/declarations.js'
-import { findService, projectHere, stackHere } from '../names/index.js'
+import { findLocalDeclaration } from '../names/declarations.js'
+import { findService, findCurrentProject, getCurrentStack } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
 import { runCronJob } from './cron-job.js'
 import { describeImage, runOneOff } from './one-off.js'
@@ -46,7 +46,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
   .argument('<SERVICE>')
   .argument('[COMMAND...]')
   .option('--entrypoint <COMMAND>', "Replace the image's entrypoint")
-  .option('-v, --volume <SOURCE:TARGET>', 'Add or replace a mount', repeated)
+  .option('-v, --volume <SOURCE:TARGET>', 'Add or replace a mount', collectRepeated)
   .option('--rm', 'Has no effect: the task is removed, unless you add --detach')
   .option('--no-deps', 'Do not start the services that it depends on')
   .option('--build', 'Build its image, even if it exists')
@@ -65,8 +65,8 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     const hasCommand = words.length > 0 || Boolean(entrypoint)
 
     const api = connect()
-    const isInFile = declarationHere('services', wanted) !== undefined
-    const name = isInFile ? toServiceName(stackHere(), wanted) : await findService(api, wanted)
+    const isInFile = findLocalDeclaration('services', wanted) !== undefined
+    const name = isInFile ? toServiceName(getCurrentStack(), wanted) : await findService(api, wanted)
     // A service of the Compose file can run before its first deployment.
     const deployed = await tolerating(isInFile ? [404] : [], call(api, 'GET /services/{id}', { id: name }))
 
@@ -129,12 +129,13 @@ function toContainerOverrides({ env, user, workdir, entrypoint }: ContainerFlags
  * in the working directory, and a volume that the project does not declare is external.
  */
 function buildMountOverride(key: string, mounts: readonly string[]): object {
-  const directory = projectHere()?.directory ?? '.'
+  const directory = findCurrentProject()?.directory ?? '.'
   const externalVolumes = new Map<string, object>()
   for (const mount of mounts) {
     const { type, source } = parseVolume(mount)
     const name = type === 'volume' ? asText(source) : undefined
-    if (name && declarationHere('volumes', name) === undefined) externalVolumes.set(name, { external: true })
+    if (name && findLocalDeclaration('volumes', name) === undefined)
+      externalVolumes.set(name, { external: true })
   }
 
   // In a Compose file, relative paths start in the project's directory.

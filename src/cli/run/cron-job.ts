@@ -1,7 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { StartedRun } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
-import { problemLines } from '../status/text.js'
+import { formatProblemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
 import { watchChanges, exitCodes } from './waiting.js'
 import { newRetries, type DeployTimeout } from '../deploy/timeout.js'
@@ -37,7 +37,9 @@ export async function runCronJob(
   process.exitCode = ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
   // A run can succeed and still leave a problem. For example, a backup on a node without the data saves nothing.
   if (ended.result !== 'succeeded' || problems.length === 0) return
-  console.error([...problemLines(problems), '', `${title} has succeeded, but needs attention`].join('\n'))
+  console.error(
+    [...formatProblemLines(problems), '', `${title} has succeeded, but needs attention`].join('\n'),
+  )
   process.exitCode = exitCodes.failed
 }
 

@@ -4,7 +4,7 @@ import { loadAll } from '../../env/loader.js'
 import { errorText } from '../../model/errors.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from '../../node/cluster-port/addresses.js'
 import type { CliFeature } from '../feature.js'
-import { formatOption, memorySize, nonEmpty, repeated, wholeNumber } from '../flags.js'
+import { formatOption, parseMemorySize, nonEmpty, collectRepeated, wholeNumber } from '../flags.js'
 import { parseChaos } from './chaos.js'
 import type { SimOptions } from './run.js'
 
@@ -30,8 +30,8 @@ With "--chaos -", the command reads such objects without atMs from stdin, one pe
     .option('--cpus <N>', 'CPUs that each node reports', cpuCount, 4)
     .addOption(
       new Option('--memory <BYTES>', 'Memory that each node reports, such as 512m or 8g')
-        .argParser(memorySize)
-        .default(memorySize('8g'), '8g'),
+        .argParser(parseMemorySize)
+        .default(parseMemorySize('8g'), '8g'),
     )
     .option('--label <KEY=VALUE>', 'Engine label of each node (may be repeated)', addLabel, [])
     .option('--seed <S>', 'Number that decides which nodes --chaos chooses', wholeNumber(0), 1)
@@ -60,7 +60,7 @@ function cpuCount(text: string): number {
 
 function addLabel(text: string, earlier: readonly string[]): readonly string[] {
   if (!/^[^=]+=/.test(text)) throw new InvalidArgumentError('It must be KEY=VALUE.')
-  return repeated(text, earlier)
+  return collectRepeated(text, earlier)
 }
 
 function readChaos(path: string | undefined, names: readonly string[]): SimOptions['chaos'] {

@@ -4,7 +4,7 @@ import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findScope } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
-import { statusText } from './text.js'
+import { formatStatus } from './text.js'
 import { connect } from '../target.js'
 import { env } from '../env.js'
 import { type SwarmState } from '../../routes/schema/types.js'
@@ -32,7 +32,7 @@ the services that are not healthy. With a name, it adds the alternatives. Exits 
     }
     const query = { name: await findScope(api, name) }
     const describe = (state: SwarmState, nowMs: number) =>
-      format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '', nowMs)
+      format === 'json' ? JSON.stringify(state, undefined, 2) : formatStatus(state, name !== '', nowMs)
     let shown = { text: '', atMs: 0 }
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = await call(api, 'GET /skep/v1/status', { query })

@@ -1,6 +1,6 @@
 import type { SiteResponse } from '../../routes/schema/sites.js'
 import { formatRelativeTime } from '../times.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 
 export type ListedSite = SiteResponse & { readonly serviceName: string }
 
@@ -14,14 +14,14 @@ export function listSites(
     .sort((a, b) => (prefix(a) < prefix(b) ? -1 : 1))
 }
 
-export function siteLines(sites: readonly ListedSite[], nowMs?: number): readonly string[] {
+export function formatSiteLines(sites: readonly ListedSite[], nowMs?: number): readonly string[] {
   const rows = sites.map((site) => [
     site.url,
     site.serviceName,
     site.redirectTo === undefined ? String(site.tasks) : 'redirect',
     certificateText(site, nowMs),
   ])
-  return table([['URL', 'SERVICE', 'TASKS', 'CERTIFICATE'], ...rows])
+  return formatTable([['URL', 'SERVICE', 'TASKS', 'CERTIFICATE'], ...rows])
 }
 
 function certificateText({ certificate, expiresAt, reason }: SiteResponse, nowMs?: number): string {

@@ -6,8 +6,8 @@ import { argv, commandLine, inline } from '../../model/text/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts } from '../change-text.js'
-import { table } from '../table.js'
-import { siteLines, listSites } from './site-table.js'
+import { formatTable } from '../table.js'
+import { formatSiteLines, listSites } from './site-table.js'
 import { formatAge, formatRelativeTime } from '../times.js'
 import { env } from '../env.js'
 
@@ -16,7 +16,7 @@ import { env } from '../env.js'
  * jobs, the sites and the warnings.
  * @param all whether to list converged services too, and the alternatives to each next step.
  */
-export function statusText(
+export function formatStatus(
   {
     summary,
     services,
@@ -33,14 +33,14 @@ export function statusText(
     cronLines(services, nowMs),
   ]
   const sites = listSites(services)
-  if (sites.length > 0) sections.push(siteLines(sites, nowMs))
+  if (sites.length > 0) sections.push(formatSiteLines(sites, nowMs))
   const accepted = acknowledged.map(({ acknowledgedAt, text }) => [formatAge(acknowledgedAt, nowMs), text])
-  if (accepted.length > 0) sections.push(table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted]))
+  if (accepted.length > 0) sections.push(formatTable([['ACKNOWLEDGED', 'PROBLEM'], ...accepted]))
   sections.push(warnings.map(warningLine))
 
   const lines = [
     summary,
-    ...problemLines(problems, all ? [] : services.map(({ serviceName }) => serviceName)),
+    ...formatProblemLines(problems, all ? [] : services.map(({ serviceName }) => serviceName)),
   ]
   for (const section of sections) if (section.length > 0) lines.push('', ...section)
   return lines.join('\n')
@@ -70,16 +70,16 @@ function serviceLines(
     const count = `${running} of ${desired}`
     const problem = urgent.find(({ services: names }) => names.includes(serviceName))
     if (reason === '' && problem !== undefined) rows.push([serviceName, 'problem', count, problem.text])
-    else rows.push([serviceName, stateWord(service), count, reason])
+    else rows.push([serviceName, describeState(service), count, reason])
     if (lastChange !== undefined) rows.push(['', '', '', lastChangeText(lastChange, nowMs)])
   }
   return rows.length === 0
     ? []
-    : table([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows])
+    : formatTable([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows])
 }
 
 /** Returns Compose's word for a state of the API, if it has one. */
-export function stateWord({ state, hasHealthCheck }: SwarmState['services'][number]): string {
+export function describeState({ state, hasHealthCheck }: SwarmState['services'][number]): string {
   if (state === 'converged') return hasHealthCheck ? 'healthy' : 'running'
   return state === 'complete' ? 'exited (0)' : state
 }
@@ -90,7 +90,7 @@ export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning
  * Formats each problem as a blank line, its text, the problems that it blocks, and its remedies.
  * @param briefFor the services whose problems show only the first remedy. `skep status SERVICE` lists the others.
  */
-export function problemLines(
+export function formatProblemLines(
   problems: readonly Problem[],
   briefFor: readonly string[] = [],
 ): readonly string[] {
@@ -153,7 +153,7 @@ function cronLines(services: SwarmState['services'], nowMs: number): readonly st
     const schedule = `${cron.schedule} (${cron.timezone})`
     rows.push([serviceName, schedule, formatRelativeTime(cron.nextRunAt, nowMs), runsText(cron, nowMs)])
   }
-  return rows.length === 0 ? [] : table([['CRON JOB', 'SCHEDULE', 'NEXT RUN', 'LAST RUN'], ...rows])
+  return rows.length === 0 ? [] : formatTable([['CRON JOB', 'SCHEDULE', 'NEXT RUN', 'LAST RUN'], ...rows])
 }
 
 function runsText({ run, lastRun }: CronState, nowMs: number): string {

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { call } from '../../routes/call.js'
 import type { AuditResponse } from '../../routes/schema/access.js'
 import { formatOption, hostOption, printAs, wholeNumber } from '../flags.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 import { formatAge } from '../times.js'
 
@@ -26,7 +26,7 @@ export const auditCommand = new Command('audit')
       record.action,
       resultText(record),
     ])
-    const text = table([['TIME', 'USER', 'FROM', 'ACTION', 'RESULT'], ...rows]).join('\n')
+    const text = formatTable([['TIME', 'USER', 'FROM', 'ACTION', 'RESULT'], ...rows]).join('\n')
     printAs(format, records, text)
   })
 

@@ -5,10 +5,10 @@ import { argv, commandLine } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
 import { agrees } from '../ask.js'
-import { formatOption, hostOption, printAs, repeated } from '../flags.js'
+import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, expandGrant, listNamedObjects } from '../names/resolve.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 
 export const grantCommand = new Command('grant')
@@ -25,7 +25,7 @@ export const grantCommand = new Command('grant')
   )
   .argument('[STACK]')
   .argument('[KIND=VALUE...]')
-  .option('--rm <KIND=VALUE>', 'Take this grant back (may be repeated)', repeated, [])
+  .option('--rm <KIND=VALUE>', 'Take this grant back (may be repeated)', collectRepeated, [])
   .addOption(hostOption())
   .addOption(formatOption('A table, or the stacks of /skep/v1/grants'))
   .action(async (stack, add, { rm: remove, format }) => {
@@ -35,7 +35,7 @@ export const grantCommand = new Command('grant')
     const { stacks } = await call(api, 'GET /skep/v1/grants')
     const shown = stacks.filter((access) => stack === undefined || access.stackName === stack)
     const rows = shown.map((access) => [access.stackName, access.grants.join(' ')])
-    printAs(format, shown, table([['STACK', 'GRANTS'], ...rows]).join('\n'))
+    printAs(format, shown, formatTable([['STACK', 'GRANTS'], ...rows]).join('\n'))
   })
 
 async function changeGrants(api: Api, stack: string, added: readonly string[], removed: readonly string[]) {

@@ -6,9 +6,9 @@ import { userRoles } from '../../model/access/access.js'
 import { argv, commandLine } from '../../model/text/shell.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call } from '../../routes/call.js'
-import { formatOption, hostOption, printAs, repeated } from '../flags.js'
-import { table } from '../table.js'
-import { formatRelativeTime, longDurationMs, timeText } from '../times.js'
+import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
+import { formatTable } from '../table.js'
+import { formatRelativeTime, parseLongDurationMs, timeText } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
 import { grantCommand, offerGrants } from './grant.js'
 import { connect } from '../target.js'
@@ -28,7 +28,7 @@ admin may do everything. If a deployer's stack already runs, the command offers 
   .option(
     '--stack <STACK>',
     'A stack of the user (may be repeated; a viewer without one sees all)',
-    repeated,
+    collectRepeated,
     [],
   )
   .addOption(
@@ -87,7 +87,7 @@ const listCommand = new Command('ls')
       stacks.join(', ') || '(all)',
       `${formatRelativeTime(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
     ])
-    const text = table([['NAME', 'ROLE', 'STACKS', 'EXPIRES'], ...rows]).join('\n')
+    const text = formatTable([['NAME', 'ROLE', 'STACKS', 'EXPIRES'], ...rows]).join('\n')
     printAs(format, users, text)
   })
 
@@ -123,7 +123,7 @@ function inheritanceLines({ user, existing, warnings }: CredentialResponse): rea
 }
 
 function seconds(text: string): number {
-  const ms = longDurationMs(text)
+  const ms = parseLongDurationMs(text)
   if (ms === undefined) throw new InvalidArgumentError('It must be a duration such as 12h or 30d.')
   return Math.ceil(ms / 1000)
 }

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 import { isSetAsideFrom } from '../../model/volumes/volume-move.js'
 import { call } from '../../routes/call.js'
-import { formatOption, hostOption, nonEmpty, printAs, repeated } from '../flags.js'
+import { formatOption, hostOption, nonEmpty, printAs, collectRepeated } from '../flags.js'
 import { findData, findVolume, mustKnowNodes, shortPaths } from '../names/index.js'
 import { move } from './move.js'
 import { remove } from './remove.js'
-import { listText, usedText } from './text.js'
+import { listText, formatLastUse } from './text.js'
 import { connect } from '../target.js'
 
 export const volumeCommand = new Command('volume')
@@ -71,7 +71,7 @@ volumeCommand
     const short = await shortPaths(api)
     const query = { volume: name, node, from }
     const response = await call(api, 'POST /skep/v1/volumes/use', { query })
-    printAs(format, response, usedText(short(name), response))
+    printAs(format, response, formatLastUse(short(name), response))
   })
 
 volumeCommand
@@ -103,7 +103,7 @@ volumeCommand
     `Lists the copies, asks, and deletes them with their files. Refuses a copy that a service or a container needs, even a
 stopped one. Ended tasks that used a copy lose their logs. Backups stay.`,
   )
-  .argument('<VOLUME...>', '', repeated)
+  .argument('<VOLUME...>', '', collectRepeated)
   .option('--node <NODE>', "Only this node's copy, such as the old one after a move", nonEmpty)
   .option('--dry-run', 'Only list what would be deleted', false)
   .option('-y, --yes', 'Do not ask', false)

@@ -3,7 +3,7 @@ import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { findData, mustKnowNodes, shortPaths } from '../names/index.js'
-import { outcomeText, progressText } from './text.js'
+import { formatOutcome, formatProgress } from './text.js'
 import { statusLine } from '../progress-view.js'
 import { newRetries, OutOfTime } from '../deploy/timeout.js'
 import { env, pause } from '../env.js'
@@ -75,7 +75,7 @@ export async function followMove(
   waits = true,
 ): Promise<number> {
   const short = await readWithRetries(() => shortPaths(client))
-  if (waits && format === 'text' && !hasEnded(started)) console.log(outcomeText(started, short))
+  if (waits && format === 'text' && !hasEnded(started)) console.log(formatOutcome(started, short))
   const { warnings = [] } = started
   for (const text of waits ? warnings : []) console.error(`! ${text}`)
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
@@ -85,8 +85,8 @@ export async function followMove(
   for (const text of response.warnings ?? [])
     if (!hasFailed && !warnings.includes(text)) console.error(`! ${text}`)
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
-  else if (hasFailed) console.error(outcomeText(response, short))
-  else console.log(outcomeText(response, short))
+  else if (hasFailed) console.error(formatOutcome(response, short))
+  else console.log(formatOutcome(response, short))
   return hasFailed ? 1 : 0
 }
 
@@ -110,7 +110,7 @@ export async function watchMove(
         return response
       }
     }
-    show(progressText(response))
+    show(formatProgress(response))
     await pause(pollMs)
   }
 }

@@ -3,10 +3,10 @@ import { nearest } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { confirm } from '../ask.js'
-import { declarationHere } from '../names/declarations.js'
-import { projectHere, stackHere } from '../names/index.js'
+import { findLocalDeclaration } from '../names/declarations.js'
+import { findCurrentProject, getCurrentStack } from '../names/index.js'
 import { didYouMean, UnknownName } from '../names/resolve.js'
-import { deletionText } from './text.js'
+import { formatDeletion } from './text.js'
 import { printAs } from '../flags.js'
 import { connect } from '../target.js'
 
@@ -31,7 +31,7 @@ export async function remove(
     volumes.push(...plan.volumes)
   }
   const toRemove = { ...list, volumes }
-  printAs(format, toRemove, deletionText(toRemove))
+  printAs(format, toRemove, formatDeletion(toRemove))
   if (dryRun) return
   if (!yes) await confirm('Delete these volumes forever?')
   for (const { name, nodeId, hostname } of volumes) {
@@ -44,7 +44,7 @@ export async function remove(
 function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string {
   // Pass a path on, because the swarm's refusal explains why it cannot be removed.
   if (wanted.includes('/')) return wanted
-  const here = projectHere()
+  const here = findCurrentProject()
   const known = volumes.map(({ name }) => name)
   const meanings = here === undefined ? [wanted] : [`${here.stack}_${wanted}`, wanted]
   const [name, other] = meanings.filter((meaning) => known.includes(meaning))
@@ -68,9 +68,9 @@ function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string 
 
 /** Returns the full name of the volume that this directory's project has under `key`. */
 function findDeclaredName(key: string): string | undefined {
-  const volume = declarationHere('volumes', key)
+  const volume = findLocalDeclaration('volumes', key)
   if (volume === undefined) return undefined
   const explicitName = asText(valueAt(volume, ['name']))
   if (explicitName !== undefined) return explicitName
-  return valueAt(volume, ['external']) ? key : `${stackHere()}_${key}`
+  return valueAt(volume, ['external']) ? key : `${getCurrentStack()}_${key}`
 }

@@ -3,7 +3,7 @@ import { parseVolumeName, volumeKey } from '../../model/volumes/local-volumes.js
 import { byteText } from '../../model/text/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { ShortPath } from '../names/index.js'
-import { table } from '../table.js'
+import { formatTable } from '../table.js'
 import { formatRelativeTime } from '../times.js'
 
 const barWidth = 24
@@ -22,11 +22,11 @@ export function listText({ volumes }: NodeVolumeList): string {
       status,
     ],
   )
-  return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
+  return formatTable([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
 }
 
 /** Lists the copies that a command is about to delete. */
-export function deletionText(list: NodeVolumeList): string {
+export function formatDeletion(list: NodeVolumeList): string {
   const volumes = list.volumes.map((volume) => ({
     ...volume,
     status: [volume.status, describeLastBackup(volume, formatRelativeTime)].filter(Boolean).join('; '),
@@ -34,7 +34,7 @@ export function deletionText(list: NodeVolumeList): string {
   return listText({ ...list, volumes })
 }
 
-export function usedText(name: string, { node, lastUsedAt, former }: UsedVolume): string {
+export function formatLastUse(name: string, { node, lastUsedAt, former }: UsedVolume): string {
   const age = lastUsedAt === undefined ? '' : `, which was last used at ${lastUsedAt}`
   return [
     `Tasks now use the copy of ${name} on ${node.hostname}${age}.`,
@@ -46,7 +46,7 @@ export function usedText(name: string, { node, lastUsedAt, former }: UsedVolume)
 }
 
 /** Describes the current step of a volume move in one line. */
-export function progressText({
+export function formatProgress({
   state,
   error,
   to,
@@ -73,7 +73,7 @@ export function progressText({
   return `Copying and verifying [${bar}] ${Math.floor(fraction * 100)}% ${byteText(copied)} of ${byteText(totalBytes)}`
 }
 
-export function outcomeText(response: VolumeMoveResponse, short: ShortPath): string {
+export function formatOutcome(response: VolumeMoveResponse, short: ShortPath): string {
   const move = { ...response, volumes: response.volumes.map(short) }
   const { to, setAsideVolumes, waiting } = move
   return [

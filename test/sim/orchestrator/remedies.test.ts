@@ -1,7 +1,7 @@
 // The scheduler's reasons to wait, from its decision to the commands that `skep status` prints.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { problemLines } from '../../../src/cli/status/text.js'
+import { formatProblemLines } from '../../../src/cli/status/text.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { commandLinesIn, paste } from '../../lib/clients/paste.js'
 import { database, on, required, specOf, type World } from './data-world.js'
@@ -9,7 +9,7 @@ import { database, on, required, specOf, type World } from './data-world.js'
 const problemsOf = (world: World) => world.problems().open.filter(({ services }) => services.includes('db'))
 
 /** Leaves out the last command, which acknowledges the problem. */
-const commandsOf = (world: World) => paste(commandLinesIn(problemLines(problemsOf(world)))).slice(0, -1)
+const commandsOf = (world: World) => paste(commandLinesIn(formatProblemLines(problemsOf(world)))).slice(0, -1)
 
 const declareScratch = 'docker service update --detach --label-add skep.scratch=/0 db'.split(' ')
 
@@ -57,7 +57,7 @@ test('a dead node lists its consequences, and each of its steps leads to the nex
   })
   await world.command((control) => control.removeService({ id: gone }))
   await world.settled(world.setNodeState(dataNode, 'down'))
-  const lines = () => problemLines(world.problems().open)
+  const lines = () => formatProblemLines(world.problems().open)
   const [, cause, pinned = '', ...rest] = lines()
   assert.equal(cause, `! node ${dataNode} is down`)
   assert.match(pinned, /^ {2}- service crowd is pending: .*no suitable node/)
@@ -94,7 +94,7 @@ test('the consequences of an acknowledged problem get their own steps', async ()
 test('the status of the whole swarm has one step for a problem, and names the status with the others', async () => {
   const { world, dataNode } = await database()
   await world.settled(world.updateNode(dataNode, { spec: { Availability: 'drain' } }))
-  assert.deepEqual(problemLines(problemsOf(world), ['db']).slice(1, -2), [
+  assert.deepEqual(formatProblemLines(problemsOf(world), ['db']).slice(1, -2), [
     `! service db is pending: db.1: volume data is on ${dataNode}, which is drained`,
     '  Use the node again.',
     `      docker node update --availability active ${dataNode}`,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chooseTasks, explanationText } from '../../../src/cli/explain/command.js'
+import { chooseTasks, formatExplanation } from '../../../src/cli/explain/command.js'
 import type { TaskResponse } from '../../../src/routes/schema/types.js'
 
 type State = TaskResponse['DesiredState']
@@ -35,7 +35,7 @@ test('the text of an explanation has a line for each node', () => {
     activeTasks: 3,
     activeTasksOfService: 1,
   }
-  const text = explanationText({
+  const text = formatExplanation({
     taskId: 't',
     taskName: 'web.1.t',
     state: 'pending',

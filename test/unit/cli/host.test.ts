@@ -10,7 +10,7 @@ import { compareReleases, findPackages, parsePackageNames } from '../../../src/c
 import { findNode, planRemove, type RemoveInput } from '../../../src/cli/host/remove-plan.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
 import { chooseDemoted, examineSwarm, tryPromotion, type NodeInventory } from '../../../src/cli/host/swarm.js'
-import { whyNotUpgraded, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
+import { explainWhyNotUpgraded, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { createContext, hasContext } from '../../../src/client/contexts.js'
 import { findEndpoint } from '../../../src/client/endpoint.js'
@@ -468,7 +468,7 @@ describe('the plan of skep host upgrade', () => {
     const [step] = plan(nodes).steps
     assert.ok(step)
     const lack = (facts: Partial<NodeInventory>, problems: string[] = []) =>
-      whyNotUpgraded(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
+      explainWhyNotUpgraded(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
     assert.equal(lack({}), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0', isUp: false }), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { rebalanceText } from '../../../src/cli/rebalance/command.js'
+import { formatRebalance } from '../../../src/cli/rebalance/command.js'
 
 const move = {
   serviceId: 's',
@@ -20,7 +20,7 @@ test('the list has the moves and the services that do not move, with the reasons
     { serviceId: 'd', serviceName: 'db', text: 'has 1 of 2 replicas running', temporary: true },
   ]
   assert.equal(
-    rebalanceText({ dryRun: true, moves: [move], obstacles }),
+    formatRebalance({ dryRun: true, moves: [move], obstacles }),
     [
       '1 task of 1 service would move:',
       '',
@@ -33,8 +33,8 @@ test('the list has the moves and the services that do not move, with the reasons
     ].join('\n'),
   )
   assert.match(
-    rebalanceText({ dryRun: false, moves: [move, move], obstacles: [] }),
+    formatRebalance({ dryRun: false, moves: [move, move], obstacles: [] }),
     /^2 tasks of 1 service will move:/,
   )
-  assert.equal(rebalanceText({ dryRun: false, moves: [], obstacles: [] }), 'Nothing to move.')
+  assert.equal(formatRebalance({ dryRun: false, moves: [], obstacles: [] }), 'Nothing to move.')
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { problemLines } from '../../../src/cli/status/text.js'
+import { formatProblemLines } from '../../../src/cli/status/text.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import type { Problem } from '../../../src/manager/problems/problem.js'
@@ -233,7 +233,7 @@ for (const name of hostileNames) {
     const [plain, hostile] = [await problemsWith(mark), await problemsWith(name)]
     const renamed = (command: readonly string[]) => command.map((word) => word.split(mark).join(name))
 
-    const lines = commandLinesIn(hostile.flatMap((problem) => problemLines([problem])))
+    const lines = commandLinesIn(hostile.flatMap((problem) => formatProblemLines([problem])))
     const pasted = paste(lines).filter((words) => !words.includes('--acknowledge'))
     const intended = listRemedies(plain).flatMap(({ command }) => (command ? [renamed(command)] : []))
     assert.deepEqual(sorted(pasted), sorted(intended))

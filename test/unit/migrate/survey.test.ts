@@ -12,7 +12,7 @@ import {
   updateAddresses,
 } from '../../../src/migrate/plan/survey.js'
 import type { MigrationReport } from '../../../src/migrate/protocol.js'
-import { progressLines, reportText } from '../../../src/cli/migrate/command.js'
+import { formatProgressLines, formatReport } from '../../../src/cli/migrate/command.js'
 import { newImportedRoot } from '../../lib/fakes/certificates.js'
 import { timeOf } from '../../lib/fakes/imported-swarm.js'
 import { aPlan, RecordedSwarm } from './fixture.js'
@@ -182,7 +182,7 @@ Obstacles:
   - On host-m1, a problem
     A cure`
     const starts = expected.trim().split('\n')
-    const lines = reportText(report).split('\n')
+    const lines = formatReport(report).split('\n')
     assert.deepEqual(
       lines.map((line, at) => line.slice(0, starts[at]?.length)),
       starts,
@@ -306,7 +306,7 @@ describe('the progress', () => {
     ]
     const progress = { goal: 'switch', isDone: false, warnings: [], hosts } as const
     assert.deepEqual(
-      progressLines(progress).map((line) => line.split(/ {2,}/)),
+      formatProgressLines(progress).map((line) => line.split(/ {2,}/)),
       [
         ['a', 'done'],
         ['long', 'preparing; retrying after: refused'],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { historyText } from '../../../src/cli/change-text.js'
+import { formatHistory } from '../../../src/cli/change-text.js'
 import type { History } from '../../../src/routes/schema/types.js'
 import { specChanges } from '../../../src/routes/services/named-changes.js'
 import { testApp, type TestApp } from './fake-backend.js'
@@ -99,7 +99,7 @@ test('the text of the history has one line for each change', () => {
     { path: 'Labels[x]', after: 'y' },
     { path: 'TaskTemplate.ContainerSpec.Args', before: ['a'] },
   ]
-  const text = historyText(
+  const text = formatHistory(
     {
       revisions: [
         { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes, spec: {} },

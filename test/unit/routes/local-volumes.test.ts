@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatRelativeTime } from '../../../src/cli/times.js'
-import { deletionText, listText } from '../../../src/cli/volume/text.js'
+import { formatDeletion, listText } from '../../../src/cli/volume/text.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { describeLastBackup } from '../../../src/model/backups/backup-text.js'
 import { taskName } from '../../../src/model/objects.js'
@@ -61,7 +61,7 @@ test('a list for deletion gives the last good backup of each copy', async (t) =>
     plan.json<{ volumes: StackVolume[] }>().volumes.map((volume) => describeLastBackup(volume)),
     expected,
   )
-  const lines = deletionText((await app.inject('/skep/v1/volumes')).json<NodeVolumeList>()).split('\n')
+  const lines = formatDeletion((await app.inject('/skep/v1/volumes')).json<NodeVolumeList>()).split('\n')
   assert.deepEqual(
     lines.slice(1).map((line) => /(last good|no) backup.*/.exec(line)?.[0]),
     expected.map((text) => text.replace(/\S+Z/, (time) => formatRelativeTime(time))),

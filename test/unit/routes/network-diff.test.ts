@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { diffText } from '../../../src/cli/doctor/command.js'
+import { formatDiff } from '../../../src/cli/doctor/command.js'
 import { networkDiff, testApp } from './fake-backend.js'
 
 test('the network diff is available for all networks or for one', async () => {
@@ -17,7 +17,7 @@ test('the network diff is available for all networks or for one', async () => {
 
 test('`skep doctor --network` prints a line for each difference, and warnings first', () => {
   assert.equal(
-    diffText(networkDiff),
+    formatDiff(networkDiff),
     [
       'Warning: port 22/tcp is not published on this node: sshd holds it',
       'NETWORK   DIFFERENCE',
@@ -25,9 +25,9 @@ test('`skep doctor --network` prints a line for each difference, and warnings fi
       'Repaired since the daemon started: 3',
     ].join('\n'),
   )
-  assert.match(diffText({ ...networkDiff, differences: [] }), /^No differences\.$/m)
+  assert.match(formatDiff({ ...networkDiff, differences: [] }), /^No differences\.$/m)
   assert.equal(
-    diffText({ ...networkDiff, problem: 'needs root' }),
+    formatDiff({ ...networkDiff, problem: 'needs root' }),
     'Overlay networks do not work on this node: needs root',
   )
 })

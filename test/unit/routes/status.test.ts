@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { statusText } from '../../../src/cli/status/text.js'
+import { formatStatus } from '../../../src/cli/status/text.js'
 import { SwarmError, withoutRpcPrefix } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
@@ -85,7 +85,7 @@ test('the status names what has not converged, the reason, and the last change',
 test('the status of a healthy swarm is one line', async (t) => {
   const state = await statusOf(await swarm(t, aNode({ id: 'b' }).status))
   assert.equal(state.converged, true)
-  assert.equal(statusText(state, false), '2 of 2 services healthy · managers 1 of 1, can lose none')
+  assert.equal(formatStatus(state, false), '2 of 2 services healthy · managers 1 of 1, can lose none')
 })
 
 test('the status can be limited to one service or one stack', async (t) => {
@@ -124,7 +124,7 @@ test('the text never calls a service with a problem converged', async (t) => {
     const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, 'b')
     tx.update('localVolumes', id, { users: ['shop_web.1'], mountedBy: [aRecordedMount('shop_web')] })
   })
-  const text = statusText(await statusOf(tested, 'shop'), true)
+  const text = formatStatus(await statusOf(tested, 'shop'), true)
   assert.match(
     text,
     /^1 problem · 0 of 1 services healthy[^]*^shop_web +problem +1 of 1 +shop_web no longer mounts/m,
@@ -142,7 +142,7 @@ test('an acknowledged problem stays visible, and an unknown one is refused', asy
   const state = await statusOf(tested)
   assert.deepEqual([state.converged, state.problems], [true, []])
   assert.match(
-    statusText(state, false),
+    formatStatus(state, false),
     /^2 acknowledged · [^]*^ACKNOWLEDGED +PROBLEM\n.+ ago +node b is down\n/m,
   )
 })
@@ -171,7 +171,7 @@ test('without a leader, the status begins with that, and offers no command that 
       [[], noLeader?.id],
     ],
   )
-  const lines = statusText(state, false).split('\n').slice(2)
+  const lines = formatStatus(state, false).split('\n').slice(2)
   assert.deepEqual(lines.slice(0, 2), [
     '! the swarm has no leader, and accepts no changes',
     '  - node b is down',
@@ -215,7 +215,7 @@ test('`docker service ls` does not count tasks on a node that is down', async (t
 })
 
 test('the status text shows the last change below the reason', () => {
-  const text = statusText(
+  const text = formatStatus(
     {
       warnings: [],
       summary: '0 of 1 services healthy · 1 failing',

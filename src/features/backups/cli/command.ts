@@ -6,7 +6,7 @@ import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../routes/call.js'
 import { formatAge } from '../../../cli/times.js'
 import { formatOption, hostOption, printAs } from '../../../cli/flags.js'
-import { table } from '../../../cli/table.js'
+import { formatTable } from '../../../cli/table.js'
 import { readWithRetries } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { backUpToFile } from './file.js'
@@ -114,7 +114,7 @@ backupCommand
       id.slice(0, 8),
       data,
     ])
-    print(snapshots, table([['TIME', 'SIZE', 'REPOSITORY', 'SNAPSHOT', 'DATA'], ...rows]))
+    print(snapshots, formatTable([['TIME', 'SIZE', 'REPOSITORY', 'SNAPSHOT', 'DATA'], ...rows]))
   })
 
 backupCommand
@@ -197,7 +197,7 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
     backup.stoppedMs === undefined ? '-' : `${(backup.stoppedMs / 1000).toFixed(1)} s`,
     statusText(backup),
   ])
-  return table([['WHAT', 'DATA', 'NODE', 'LAST SUCCESS', 'SIZE', 'STOPPED FOR', 'STATUS'], ...rows])
+  return formatTable([['WHAT', 'DATA', 'NODE', 'LAST SUCCESS', 'SIZE', 'STOPPED FOR', 'STATUS'], ...rows])
 }
 
 function statusText(backup: BackupState): string {

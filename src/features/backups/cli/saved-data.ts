@@ -1,5 +1,5 @@
 import { call, type Api } from '../../../routes/call.js'
-import { findData, projectHere } from '../../../cli/names/index.js'
+import { findData, findCurrentProject } from '../../../cli/names/index.js'
 import { isInTarget } from '../../../cli/volume/restore-lost.js'
 import { groupBy } from '../../../env/group-by.js'
 
@@ -31,7 +31,7 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
   const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
   const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
   const findReplica = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name
-  const own = `${projectHere()?.stack}_${replica}`
+  const own = `${findCurrentProject()?.stack}_${replica}`
   return {
     groups: [...groupBy([...new Set(names)], findReplica).values()],
     replica: backups.some(({ name }) => name === own) ? own : replica,

@@ -5,12 +5,19 @@ import { followedImage, systemImages } from '../../../model/images/system-images
 import { proxyName } from '../../../model/services/sites.js'
 import type { ServiceResponse } from '../../../routes/schema/types.js'
 import { call } from '../../../routes/call.js'
-import { formatOption, hostOption, memorySize, nonEmpty, printAs, wholeNumber } from '../../../cli/flags.js'
+import {
+  formatOption,
+  hostOption,
+  parseMemorySize,
+  nonEmpty,
+  printAs,
+  wholeNumber,
+} from '../../../cli/flags.js'
 import { relabelSwarm } from '../../../cli/label/command.js'
 import { pinImage } from '../../../cli/deploy/pin-image.js'
 import { deployProxy, isOwnProxy } from './own-proxy.js'
 import { proxyPorts, proxySpec } from './proxy-service.js'
-import { siteLines, listSites } from '../../../cli/status/site-table.js'
+import { formatSiteLines, listSites } from '../../../cli/status/site-table.js'
 import { connect } from '../../../cli/target.js'
 
 const defaultImage = followedImage(systemImages.traefik)
@@ -55,7 +62,7 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
     'The time for a client to send a request or an upload (default: 1m)',
     timeout,
   )
-  .option('--memory <SIZE>', 'The memory limit of each proxy (default: 512m)', memorySize)
+  .option('--memory <SIZE>', 'The memory limit of each proxy (default: 512m)', parseMemorySize)
   .option('--force', 'Keep the proxy even if another program has its ports on some nodes', false)
   .action(async ({ email, acme, force, ...options }) => {
     const { format } = httpCommand.opts()
@@ -113,7 +120,7 @@ httpCommand
   .action(async () => {
     const { format } = httpCommand.opts()
     const sites = listSites((await call(connect(), 'GET /skep/v1/status')).services)
-    printAs(format, sites, siteLines(sites).join('\n'))
+    printAs(format, sites, formatSiteLines(sites).join('\n'))
   })
 
 /** @throws {Error} if another service publishes a port of the proxy. */

@@ -1,7 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
-import { table } from '../../../cli/table.js'
+import { formatTable } from '../../../cli/table.js'
 import { splitIntoChunks } from '../../../env/chunks.js'
 import { byteText } from '../../../model/text/units.js'
 import { call } from '../../../routes/call.js'
@@ -46,7 +46,7 @@ const cpusText = (nanoCpus: number) => (nanoCpus / 1e9).toFixed(2)
  * @param selection the name and the node that the user asked for. Each is an empty string if not given.
  */
 export function usageText(usage: Usage, selection: { readonly name: string; readonly node: string }): string {
-  const nodes = table([
+  const nodes = formatTable([
     ['NODE', ...headings('TOTAL'), 'FREE DISK'],
     ...usage.nodes.map(({ hostname, disk, ...row }) => [
       hostname,
@@ -54,11 +54,11 @@ export function usageText(usage: Usage, selection: { readonly name: string; read
       disk === undefined ? '-' : `${byteText(disk.freeBytes)} of ${byteText(disk.totalBytes)}`,
     ]),
   ])
-  const services = table([
+  const services = formatTable([
     ['SERVICE', 'TASKS', ...headings('LIMIT')],
     ...usage.services.map((row) => [row.serviceName, String(row.tasks), ...cells(row)]),
   ])
-  const tasks = table([
+  const tasks = formatTable([
     ['TASK', 'NODE', ...headings('LIMIT')],
     ...usage.tasks.map((row) => [row.taskName, row.hostname, ...cells(row)]),
   ])
@@ -78,7 +78,7 @@ function siteLines({ services }: Usage): readonly string[] {
   const rows = services.flatMap(({ serviceName, traffic }) =>
     traffic ? [[serviceName, String(traffic.requests), String(traffic.errors)]] : [],
   )
-  return rows.length === 0 ? [] : table([['SITE', 'REQUESTS/MIN', 'ERRORS/MIN'], ...rows])
+  return rows.length === 0 ? [] : formatTable([['SITE', 'REQUESTS/MIN', 'ERRORS/MIN'], ...rows])
 }
 
 function cells({ nanoCpus, memoryBytes }: Record<'nanoCpus' | 'memoryBytes', ResourceUsage>): string[] {
@@ -96,7 +96,7 @@ function charts({ stepSeconds, nanoCpus, memoryBytes }: Usage['history']): reado
     const line = minutes.map((value) => bars.charAt(Math.round((value / (peak || 1)) * (bars.length - 1))))
     return [text(peak), line.reverse().join('')]
   }
-  return table([
+  return formatTable([
     ['', 'PEAK', `LAST ${Math.ceil((nanoCpus.length * stepSeconds) / 60)} MIN`],
     ['CPUs', ...chart(nanoCpus, cpusText)],
     ['Memory', ...chart(memoryBytes, byteText)],
