@@ -3,7 +3,7 @@ import { Option, type CommandUnknownOpts, type OptionValues } from 'commander'
 import type { DaemonEndpoint } from '../client/connection.js'
 import { readContextHosts, type ProcessVariables } from '../client/contexts.js'
 import { DaemonClient } from '../client/daemon-client.js'
-import { chosenContext, findEndpoint, needsFlags } from '../client/endpoint.js'
+import { chooseContext, findEndpoint, needsFlags } from '../client/endpoint.js'
 import { aimed, type TargetFlags } from '../model/problems/aimed-commands.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
@@ -40,7 +40,7 @@ export function findTarget({ host, context }: TargetOptions): Target {
     delete variables['DOCKER_HOST']
     variables['DOCKER_CONTEXT'] = context
   }
-  const chosen = chosenContext(variables)
+  const chosen = chooseContext(variables)
   variables['DOCKER_CONTEXT'] = chosen ?? 'default'
   const endpoint = findEndpoint(variables)
   const url = chosen === undefined ? endpoint.url : readContextHosts(chosen, variables).url

@@ -83,7 +83,7 @@ export class DockerClient {
   }
 
   protected toError(response: EngineResponse): Error {
-    return refusal(response)
+    return toDaemonError(response)
   }
 }
 
@@ -95,7 +95,7 @@ function buildRequest(method: Method, path: string, { json, headers, upload }: S
 const isSuccess = ({ status }: { readonly status: number }) => status < 300 || status === 304
 
 /** Converts a daemon's error response to an error. */
-export function refusal({ status, body }: EngineResponse): DaemonError {
+export function toDaemonError({ status, body }: EngineResponse): DaemonError {
   const { message } = (tryParseJson(body) ?? {}) as { readonly message?: unknown }
   if (typeof message === 'string') return new DaemonError(status, message)
   // Proxies and some engines send errors as plain text. The whole body is then the message.
@@ -105,7 +105,7 @@ export function refusal({ status, body }: EngineResponse): DaemonError {
 /** Returns the body of a successful response. @throws {DaemonError} */
 export function getBody(response: EngineResponse): Buffer {
   if (isSuccess(response)) return response.body
-  throw refusal(response)
+  throw toDaemonError(response)
 }
 
 /** Resolves with undefined if the daemon refuses the request with one of these statuses. */

@@ -48,7 +48,7 @@ export function createContext(name: string, url: string, environment: ProcessVar
 }
 
 /** Returns the sorted names of the contexts that `createContext` has made. */
-export function createdContexts(environment: ProcessVariables): readonly string[] {
+export function listCreatedContexts(environment: ProcessVariables): readonly string[] {
   const directory = join(configDirectory(environment), 'contexts/meta')
   if (!existsSync(directory)) return []
   const names: string[] = []

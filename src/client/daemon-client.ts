@@ -1,7 +1,7 @@
 import { withoutRpcPrefix, editDetails, parseDetails } from '../model/errors.js'
 import { tryParseJson } from '../model/text/json.js'
 import { foreignLineBreak } from '../model/text/printable.js'
-import { DaemonError, DockerClient, refusal, type SendOptions } from './client.js'
+import { DaemonError, DockerClient, toDaemonError, type SendOptions } from './client.js'
 import { DaemonConnection, type DaemonEndpoint } from './connection.js'
 import { findEndpoint } from './endpoint.js'
 import type { EngineRequest, EngineResponse } from './transport.js'
@@ -53,7 +53,7 @@ export class DaemonClient extends DockerClient {
   }
 
   protected override toError(response: EngineResponse): Error {
-    const { status, message } = refusal(response)
+    const { status, message } = toDaemonError(response)
     if (status === 404 && message === 'page not found')
       return new Error(`the daemon at ${this.url} is not skepd: name yours with --host or DOCKER_HOST`)
     const body = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }

@@ -6,7 +6,7 @@ import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/ser
 import type { DaemonEndpoint } from './connection.js'
 import {
   contextDirectory,
-  createdContexts,
+  listCreatedContexts,
   hasContext,
   readConfig,
   readContextHosts,
@@ -18,15 +18,15 @@ import { pathWithSharedLogin, withoutBrackets } from './ssh.js'
 type TlsFiles = DaemonEndpoint['tls']
 
 /**
- * Finds the daemon from DOCKER_HOST, or else `chosenContext`. The default is this machine's skepd, which may be serving
+ * Finds the daemon from DOCKER_HOST, or else `chooseContext`. The default is this machine's skepd, which may be serving
  * dockerd's socket. It contacts no daemon, so a command never falls back to another swarm because its own is down.
- * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chosenContext`.
+ * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chooseContext`.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
 export function findEndpoint(environment: ProcessVariables): DaemonEndpoint {
   const given = environment['DOCKER_HOST'] ?? ''
   if (given !== '') return parseEndpoint(given, tlsOfEnvironment(environment))
-  const context = chosenContext(environment)
+  const context = chooseContext(environment)
   if (context === undefined) return parseEndpoint(`unix://${usualSocket(environment)}`, undefined)
   return endpointOfContext(context, environment)
 }
@@ -41,14 +41,14 @@ export function withoutFailover(endpoint: DaemonEndpoint): DaemonEndpoint {
  * current one is the local engine and this machine has no skepd, returns the context that `skep host add` has created.
  * @throws {Error} if `skep host add` has created several.
  */
-export function chosenContext(
+export function chooseContext(
   environment: ProcessVariables,
   exists: (path: string) => boolean = existsSync,
 ): string | undefined {
   if ((environment['DOCKER_HOST'] ?? '') !== '') return undefined
   const hasNoSwarm =
     !environment['DOCKER_CONTEXT'] && usesLocalEngine(environment) && !hasSkepd(environment, exists)
-  const created = hasNoSwarm ? createdContexts(environment) : []
+  const created = hasNoSwarm ? listCreatedContexts(environment) : []
   if (created.length > 1) {
     const choices = created.map((name) => `--context ${name} (${readContextHosts(name, environment).url})`)
     throw new Error(
@@ -88,10 +88,10 @@ export function needsFlags(environment: ProcessVariables): Readonly<Record<'dock
       !host ||
       host.startsWith('ssh:') ||
       !usesLocalEngine(environment) ||
-      createdContexts(environment).length > 0
+      listCreatedContexts(environment).length > 0
     return { docker: mayMiss, skep: mayMiss }
   }
-  const context = chosenContext(environment)
+  const context = chooseContext(environment)
   if (context !== undefined) return { docker: context !== contextName(environment), skep: false }
   // `docker` reaches the local skepd only after `skep socket on`.
   return { docker: hasSkepd(environment) && !existsSync(movedDockerSocket), skep: false }
@@ -105,7 +105,7 @@ export function dockerEnvironment(environment: ProcessVariables): ProcessVariabl
     if (endpoint.socket !== undefined) return { ...direct, DOCKER_HOST: `unix://${endpoint.socket}` }
     return { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
   }
-  const DOCKER_CONTEXT = chosenContext(environment)
+  const DOCKER_CONTEXT = chooseContext(environment)
   return DOCKER_CONTEXT === undefined ? direct : { ...environment, DOCKER_CONTEXT }
 }
 
@@ -113,7 +113,7 @@ export function dockerEnvironment(environment: ProcessVariables): ProcessVariabl
  * Returns the Unix socket that the user has chosen with DOCKER_HOST or a context, if any.
  * @throws {Error} as `findEndpoint`.
  */
-export function chosenSocket(environment: ProcessVariables): string | undefined {
+export function chooseSocket(environment: ProcessVariables): string | undefined {
   const DOCKER_CONTEXT = environment['DOCKER_HOST'] ? '' : contextName(environment)
   if (DOCKER_CONTEXT === 'default') return undefined
   return /^unix:\/\/(.*)/.exec(findEndpoint({ ...environment, DOCKER_CONTEXT }).url)?.[1]

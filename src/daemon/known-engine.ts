@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
-import { chosenSocket } from '../client/endpoint.js'
+import { chooseSocket } from '../client/endpoint.js'
 import { isSystemService } from '../env/detached.js'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
@@ -109,7 +109,7 @@ export function findEngineSockets(
 
 function readContextSocket(env: Env, environment: NodeJS.ProcessEnv): string | undefined {
   try {
-    return chosenSocket(environment)
+    return chooseSocket(environment)
   } catch (error) {
     env.log.warn({ err: error }, "cannot read Docker's context; looking for an engine without it")
     return undefined

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream'
-import { getBody, DockerClient, DaemonError, refusal } from '../client/client.js'
+import { getBody, DockerClient, DaemonError, toDaemonError } from '../client/client.js'
 import { imageShape, type ImageInspect } from '../client/responses.js'
 import { readResponse, type ApiTransport, type EngineResponse } from '../client/transport.js'
 import { objectPaths, withModelPath } from '../compose/refusals.js'
@@ -98,7 +98,7 @@ function withoutSecrets(sent: Buffer): string {
 class ManagerClient extends DockerClient {
   protected override toError(response: EngineResponse): Error {
     const { code, details } = (tryParseJson(response.body) ?? {}) as Partial<SwarmError>
-    return new DaemonError(response.status, refusal(response).message, details, code)
+    return new DaemonError(response.status, toDaemonError(response).message, details, code)
   }
 }
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { Command, type CommandUnknownOpts, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { hasContext } from '../../client/contexts.js'
-import { chosenContext, hasSkepd, usesLocalEngine } from '../../client/endpoint.js'
+import { chooseContext, hasSkepd, usesLocalEngine } from '../../client/endpoint.js'
 import { loadAll, type Loader } from '../../env/loader.js'
 import { toEnvironment } from '../../model/backups/backups.js'
 import { errorText } from '../../model/errors.js'
@@ -173,7 +173,7 @@ function readRestoreFiles(
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
   toEnvironment({ url, credentials })
-  const context = flags.context ?? chosenContext(process.env) ?? defaultContext
+  const context = flags.context ?? chooseContext(process.env) ?? defaultContext
   return { source: { url, credentials, key: readKeyFile(keyFile) }, context }
 }
 

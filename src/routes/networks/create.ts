@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { refusal } from '../../client/client.js'
+import { toDaemonError } from '../../client/client.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { clusterError, SwarmError } from '../../model/errors.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
@@ -135,7 +135,7 @@ export async function isNetworkPlugin(engine: HostEngine, driver: string): Promi
   // The engine reveals a driver's scope only in error messages, so send a request that is sure to fail (its
   // `ConfigFrom` network does not exist) and inspect the error.
   const body = { Name: 'skep-probe', Driver: driver, Scope: 'local', ConfigFrom: { Network: 'skep-none' } }
-  const refused = refusal(await engine.call({ method: 'POST', path: '/networks/create', body }))
+  const refused = toDaemonError(await engine.call({ method: 'POST', path: '/networks/create', body }))
   const spansHosts = refused.message.startsWith('cannot downgrade network scope')
   if (!spansHosts && !refused.message.startsWith('configuration network')) throw refused
   const { status } = await engine.call({ method: 'GET', path: `/plugins/${encodeURIComponent(driver)}/json` })

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { createContext } from '../../../src/client/contexts.js'
 import {
-  chosenContext,
-  chosenSocket,
+  chooseContext,
+  chooseSocket,
   findEndpoint,
   proxyVariables,
   usualSocket,
@@ -40,7 +40,7 @@ test('DOCKER_HOST overrides the contexts', (t) => {
 
   const chosen = (currentContext: string, file = '', environment = {}) => {
     writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext }))
-    return chosenContext({ DOCKER_CONFIG, ...environment }, (path) => path === file)
+    return chooseContext({ DOCKER_CONFIG, ...environment }, (path) => path === file)
   }
   addContext('desktop-linux', 'unix:///home/me/.docker/run/docker.sock')
   addContext('tunnel', 'unix:///home/me/staging/docker.sock')
@@ -50,7 +50,7 @@ test('DOCKER_HOST overrides the contexts', (t) => {
     ['', 'prod', 'tunnel', 'gone', 'desktop-linux'].map((name) => chosen(name)),
     ['skep', 'prod', 'tunnel', 'gone', 'skep'],
   )
-  assert.equal(chosenSocket({ DOCKER_CONFIG }), '/home/me/.docker/run/docker.sock', "skepd's engine")
+  assert.equal(chooseSocket({ DOCKER_CONFIG }), '/home/me/.docker/run/docker.sock', "skepd's engine")
   assert.equal(chosen('', '/var/lib/skep/skepd.sock'), undefined)
   assert.equal(chosen('', '/etc/skep/skepd.json'), undefined, 'skepd is stopped')
   assert.equal(chosen('', '', { DOCKER_CONTEXT: 'default' }), undefined)

@@ -7,7 +7,7 @@ import type { Env } from '../../../env/env.js'
 import { readAtMost } from '../../../env/read-at-most.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseJsonInput } from '../../../model/text/json.js'
-import { DaemonError, refusal } from '../../../client/client.js'
+import { DaemonError, toDaemonError } from '../../../client/client.js'
 import { readWhole } from '../../../client/connection.js'
 import { refusedUpgrade } from '../../../client/upgrade-request.js'
 import type { HostEngine, LatestResponse } from '../interface.js'
@@ -91,7 +91,7 @@ export class SimulatedEngine implements HostEngine {
         const error =
           status < 400
             ? new DaemonError(501, 'the simulated engine has no streams to take over')
-            : refusal({ status, headers: {}, body })
+            : toDaemonError({ status, headers: {}, body })
         return socket.end(refusedUpgrade(`${error.status} Not Implemented`, error.message))
       },
     )
