@@ -1,10 +1,10 @@
 import { mapValues } from '../env/own.js'
 import type { ComposeModel } from './model.js'
-import { asMapping, isMapping, mappingAt, type Mapping, type Value } from './tree.js'
+import { asMapping, isMapping, getMappingAt, type Mapping, type Value } from './tree.js'
 
 /** Adds Compose's defaults: resource names, the default network, and dependencies that other keys imply. */
 export function completeModel(tree: Mapping, project: string): ComposeModel {
-  const services = mapValues(mappingAt(tree, 'services'), (service) => completeService(asMapping(service)))
+  const services = mapValues(getMappingAt(tree, 'services'), (service) => completeService(asMapping(service)))
   const model: unknown = {
     name: project,
     services,
@@ -19,7 +19,7 @@ export function completeModel(tree: Mapping, project: string): ComposeModel {
 
 /** Gives each resource of a section its default `name`: `PROJECT_KEY`, or just the key if it is external. */
 function nameResources(tree: Mapping, section: string, project: string): Mapping {
-  return mapValues(mappingAt(tree, section), (resource, key) => {
+  return mapValues(getMappingAt(tree, section), (resource, key) => {
     const { name, ...others } = asMapping(resource)
     const defaultName = others['external'] === true ? key : `${project}_${key}`
     return { name: name ?? defaultName, ...others }
@@ -30,11 +30,11 @@ function completeService({ network_mode: mode = '', ...others }: Mapping): Mappi
   const service: Record<string, Value> = { ...others }
 
   // Treat an empty `network_mode` as unset. It typically comes from `${MODE:-}` when the variable is not set.
-  const hasNetworks = Object.keys(mappingAt(service, 'networks')).length > 0
+  const hasNetworks = Object.keys(getMappingAt(service, 'networks')).length > 0
   if (mode !== '') service['network_mode'] = mode
   else if (!hasNetworks) service['networks'] = { default: null }
 
-  const declared = mapValues(mappingAt(service, 'depends_on'), (dependency) => ({
+  const declared = mapValues(getMappingAt(service, 'depends_on'), (dependency) => ({
     required: true,
     ...asMapping(dependency),
   }))

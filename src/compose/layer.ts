@@ -1,5 +1,5 @@
 import { mapValues } from '../env/own.js'
-import { located, type Positions } from './positions.js'
+import { withLocation, type Positions } from './positions.js'
 import { isList, isMapping, type Mapping, type Path, type PathRules, type Rewrite } from './tree.js'
 
 /** One YAML document of a Compose file, or the result of merging several. */
@@ -13,7 +13,7 @@ export interface Layer {
 /** Applies `change` to every value in the tree. Adds the value's file and line to any error. */
 export function rewriteLayer(layer: Layer, change: Rewrite): Layer {
   const visit: Rewrite = (value, path) => {
-    const own = located(path, layer.positions, () => change(value, path))
+    const own = withLocation(path, layer.positions, () => change(value, path))
     if (isList(own)) return own.map((item, index) => visit(item, [...path, String(index)]))
     return isMapping(own) ? mapValues(own, (item, key) => visit(item, [...path, key])) : own
   }

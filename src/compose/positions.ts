@@ -70,7 +70,7 @@ export class ComposeError extends Error {
 }
 
 /** Runs `action`, and adds the file and line of the value at `path` to any error that it throws. */
-export function located<T>(path: Path, positions: Positions, action: () => T): T {
+export function withLocation<T>(path: Path, positions: Positions, action: () => T): T {
   try {
     return action()
   } catch (error) {

@@ -48,7 +48,7 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
 }
 
 /** Returns the keys of the secrets that sites name for the proxy. No container needs to mount them. */
-export function secretsInLabels(model: ComposeModel): readonly string[] {
+export function listSecretsInLabels(model: ComposeModel): readonly string[] {
   const names = Object.values(model.services)
     .flatMap(({ deploy }) => siteSecrets(withFullSecretNames(deploy?.labels, model)))
     .map(({ name }) => name)
@@ -66,7 +66,7 @@ export function withFullSecretNames(labels: Named<string> = {}, { secrets }: Com
 /** Leaves out networks, volumes, configs and secrets that no service uses. */
 export function withoutUnused(model: ComposeModel): ComposeModel {
   const services = Object.values(model.services)
-  const used = [...services.flatMap(references), ...secretsInLabels(model).map((key) => ['secrets', key])]
+  const used = [...services.flatMap(references), ...listSecretsInLabels(model).map((key) => ['secrets', key])]
   const keep = <T>(kind: Kind, resources: Named<T>): Named<T> =>
     Object.fromEntries(
       Object.entries(resources).filter(([key]) =>

@@ -19,13 +19,13 @@ export function isList(value: Value | undefined): value is readonly Value[] {
 }
 
 /** Returns the mapping at `key`, or an empty mapping if there is none. */
-export function mappingAt(mapping: Mapping, key: string): Mapping {
+export function getMappingAt(mapping: Mapping, key: string): Mapping {
   return asMapping(ownValue(mapping, key) ?? null)
 }
 
-export function valueAt(tree: Value | undefined, [key, ...rest]: Path): Value | undefined {
+export function getValueAt(tree: Value | undefined, [key, ...rest]: Path): Value | undefined {
   if (key === undefined) return tree
-  return isMapping(tree) ? valueAt(ownValue(tree, key), rest) : undefined
+  return isMapping(tree) ? getValueAt(ownValue(tree, key), rest) : undefined
 }
 
 /** Looks up a rule by a value's path. In a pattern such as `services.*.ports`, `*` matches any single key. */

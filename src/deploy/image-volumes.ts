@@ -2,7 +2,7 @@ import { memoize } from '../env/memoize.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { getMountTarget } from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch, scratchLabel } from '../model/volumes/mount-kinds.js'
-import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
+import { keepsVolumes, listKeptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
 import { getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../model/errors.js'
@@ -60,7 +60,7 @@ export async function findAnonymousData(
   const started = deployed
     .filter(({ isRemoved, nodeId }) => !isRemoved && nodeId !== undefined)
     .map(({ spec }) => spec)
-    .filter((spec) => !isJob(spec) && keptTargets(spec).length === 0)
+    .filter((spec) => !isJob(spec) && listKeptTargets(spec).length === 0)
     .filter(({ Name }) => services.some((spec) => spec.Name === Name && keepsVolumes(spec)))
   // Built images are skipped, because their tag already points to the new build.
   const volumes = await readImageVolumes(
@@ -70,7 +70,7 @@ export async function findAnonymousData(
   const listTargets = (spec: ServiceSpec) => {
     const imageVolumes = volumes.get(spec.Name)
     const paths = imageVolumes !== undefined && 'paths' in imageVolumes ? imageVolumes.paths : []
-    return keptTargets(withKeptVolumes(spec, paths))
+    return listKeptTargets(withKeptVolumes(spec, paths))
   }
   return new Map(started.map((spec) => [spec.Name, listTargets(spec)]))
 }
@@ -103,12 +103,12 @@ export async function keepVolumes(
   readonly warnings: readonly string[]
 }> {
   const { Name: name = '' } = spec
-  const keptBefore = keptTargets(before ?? {})
+  const keptBefore = listKeptTargets(before ?? {})
   const imageVolumes = volumes.get(spec.Name) ?? { paths: [] }
   const imagePaths = 'paths' in imageVolumes ? imageVolumes.paths : keptBefore
   const kept = withKeptVolumes(spec, isAwaited ? [] : imagePaths)
   const isData = (target: string) => !isDeclaredScratch(kept, target)
-  const targets = keptTargets(kept).filter(isData)
+  const targets = listKeptTargets(kept).filter(isData)
   const atRisk = anonymous.filter(
     (target) => !isAwaited && isData(target) && !leaveData.includes(mountName(spec, target)),
   )
@@ -133,7 +133,7 @@ export async function keepVolumes(
   const hadNoTasks = before === undefined || before.Mode?.Replicated?.Replicas === 0
   const notes: ServiceNote[] = []
   const note = (text: string) => notes.push({ serviceName: name, text })
-  for (const target of keptTargets(kept)) {
+  for (const target of listKeptTargets(kept)) {
     if (!isData(target)) {
       // A built image inherits each VOLUME of its base, which the user's application may never write to.
       if (usesLocalImage(spec.Labels) && mountAt(spec, target) === undefined) continue
@@ -187,14 +187,14 @@ export function planVolumesAfterRemoval(
 ): { readonly leaveData: readonly string[]; readonly warnings: readonly string[] } {
   if (!before?.isRemoved || !usesLocalImage(spec.Labels)) return { leaveData: [], warnings: [] }
   const old = before.data.filter(
-    ({ target }) => keptTargets(before.spec).includes(target) && !isDeclaredScratch(spec, target),
+    ({ target }) => listKeptTargets(before.spec).includes(target) && !isDeclaredScratch(spec, target),
   )
   // A new mount may be where the next version of a database looks for its files.
   const hasNewMount = getMounts(spec).some(
     (mount) => mountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
   )
   const dropped = old.filter(({ target }) => !hasNewMount && mountAt(spec, target) === undefined)
-  const reused = old.filter(({ target }) => keptTargets(spec).includes(target))
+  const reused = old.filter(({ target }) => listKeptTargets(spec).includes(target))
   const warnings: string[] = []
   for (const { target } of dropped)
     warnings.push(

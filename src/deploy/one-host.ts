@@ -11,7 +11,7 @@ import type { PinCause } from '../model/labels/pins.js'
 import { isPinnedToHost, pinReason, withPin } from '../model/placement/pins.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { stackLabel } from '../model/stacks/stack.js'
-import { deployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
+import { listDeployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { ServiceNote } from '../compose/service-note.js'
 import { composeServiceLabel, findExplicitName, volumesFromLabel } from '../model/stacks/container-names.js'
 
@@ -128,7 +128,7 @@ function needsDeployedData(
  * Whether the service may have data. Checks the deployed mounts, because the new spec still lacks its image's volumes.
  */
 function mayHaveData(spec: ServiceSpec, before: ServiceSpec): boolean {
-  return deployedDataMounts(before).some(({ target }) => !isDeclaredScratch(spec, target))
+  return listDeployedDataMounts(before).some(({ target }) => !isDeclaredScratch(spec, target))
 }
 
 /**
@@ -145,7 +145,7 @@ export function withoutDataPins(
   for (const spec of services) {
     const { Name: serviceName = '', TaskTemplate: task } = spec
     const [nodeId] = isPinnedToHost(spec) ? requiredNodes(spec, ['node.id']) : []
-    const mounts = deployedDataMounts(spec).filter(
+    const mounts = listDeployedDataMounts(spec).filter(
       (mount) => !readsPath(mount) && !shared.includes(mount.source),
     )
     if (nodeId === undefined || mounts.length === 0) {

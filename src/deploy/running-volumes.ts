@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import { anonymousName } from '../model/volumes/local-volumes.js'
 import { Shape } from '../model/validation/shape.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { keptTargets } from '../compose/files/kept-volumes.js'
+import { listKeptTargets } from '../compose/files/kept-volumes.js'
 import type { DockerClient } from '../client/client.js'
 import { getImage } from './choose-image.js'
 import { readTimeoutMs, containerName, listTasks } from './tasks.js'
@@ -36,7 +36,7 @@ export async function readRunningVolumes(
   if (Config.Volumes) return Object.keys(Config.Volumes)
   // An engine may leave that field empty. Each `VOLUME` that the spec does not mount then appears as one of these mounts.
   return [
-    ...keptTargets({ Name, TaskTemplate: task.Spec }),
+    ...listKeptTargets({ Name, TaskTemplate: task.Spec }),
     ...Mounts.flatMap((mount) => (anonymousName.test(mount.Name ?? '') ? mount.Destination : [])),
   ]
 }

@@ -7,7 +7,7 @@ import { call } from '../routes/call.js'
 import { findServicesWithData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
-import { deployedDataMounts } from '../compose/stack/local-data.js'
+import { listDeployedDataMounts } from '../compose/stack/local-data.js'
 import { bindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
@@ -117,7 +117,7 @@ export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneH
 
 /** Removes the constraint to a host from services that their data keeps there anyway, so that the data can move. */
 export const tieByData: DeployStep = async (draft, context) => {
-  const dataMounts = draft.services.filter(isPinnedToHost).flatMap(deployedDataMounts)
+  const dataMounts = draft.services.filter(isPinnedToHost).flatMap(listDeployedDataMounts)
   const bindPaths = dataMounts.filter(({ type }) => type === 'bind').map(({ source }) => source)
   const nodes = bindPaths.length === 0 ? [] : await planFiles(context).findPaths(bindPaths)
   const sharedPaths = nodes.flatMap(({ shared = [] }) => shared)

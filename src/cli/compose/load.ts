@@ -6,12 +6,12 @@ import {
   asMapping,
   isList,
   isMapping,
-  mappingAt,
+  getMappingAt,
   ofMappings,
   PathRules,
   asText,
   asTexts,
-  valueAt,
+  getValueAt,
   without,
   type Mapping,
   type Rewrite,
@@ -24,7 +24,7 @@ import { interpolate } from './interpolate.js'
 import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { merge, uniqueItems } from './merge.js'
 import { absolutePaths, defaultPaths } from './paths.js'
-import { ComposeError, located, Positions } from '../../compose/positions.js'
+import { ComposeError, withLocation, Positions } from '../../compose/positions.js'
 import { checkFile, checkProject } from '../../compose/schema.js'
 import { shellWords } from '../../compose/shell-words.js'
 
@@ -82,10 +82,10 @@ function loadDocuments(
  * Warns about commands that contain an unquoted shell operator such as `&&`. Compose silently drops what follows it.
  */
 function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']): void {
-  const services = mappingAt(tree, 'services')
+  const services = getMappingAt(tree, 'services')
   for (const name of Object.keys(services)) {
     for (const key of ['command', 'entrypoint']) {
-      const value = mappingAt(services, name)[key]
+      const value = getMappingAt(services, name)[key]
       const operator = typeof value === 'string' ? shellWords(value).operator : undefined
       if (operator === undefined) continue
       const path = ['services', name, key]
@@ -101,7 +101,7 @@ const keysKeptAsLists = ['environment', 'labels', 'args', 'sysctls']
 /** Warns about a `!reset` that Compose ignores, because the earlier value is a list, or a merge has made it one. */
 function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
   for (const path of above.resets) {
-    const isRemoved = valueAt(below.tree, path) !== undefined && valueAt(above.tree, path) === undefined
+    const isRemoved = getValueAt(below.tree, path) !== undefined && getValueAt(above.tree, path) === undefined
     if (!isRemoved) continue
 
     const parent = path.slice(0, -1)
@@ -128,7 +128,7 @@ function mergeLayers(below: Layer, above: Layer, { warn }: LoadContext): Layer {
   warnOfResetsInLists(below, above, warn)
   const kept = above.resets.reduce(without, below.tree)
   const positions = below.positions.with(above.positions)
-  const tree = located([], positions, () => merge(kept, above.tree))
+  const tree = withLocation([], positions, () => merge(kept, above.tree))
   return {
     tree: mapValues(asMapping(tree), (value, key) => uniqueItems(value, [key])),
     positions,
@@ -139,7 +139,7 @@ function mergeLayers(below: Layer, above: Layer, { warn }: LoadContext): Layer {
 /** Resolves `extends` by merging each service over its base service. */
 function extendServices(layer: Layer, file: string, context: LoadContext): Layer {
   let extended = layer
-  for (const name of Object.keys(mappingAt(layer.tree, 'services'))) {
+  for (const name of Object.keys(getMappingAt(layer.tree, 'services'))) {
     extended = extendService(extended, name, file, context, [])
   }
   return extended
@@ -154,20 +154,20 @@ function extendService(
   extending: readonly string[],
 ): Layer {
   const path = ['services', name]
-  const service = mappingAt(mappingAt(layer.tree, 'services'), name)
-  const { service: baseName, file: baseFile = file } = mappingAt(service, 'extends')
+  const service = getMappingAt(getMappingAt(layer.tree, 'services'), name)
+  const { service: baseName, file: baseFile = file } = getMappingAt(service, 'extends')
   if (typeof baseName !== 'string' || typeof baseFile !== 'string') return layer
 
   const refusal = (text: string) => layer.positions.error(text, [...path, 'extends'])
   const step = `${baseFile} ${baseName}`
   if (extending.includes(step)) throw refusal('services extend each other in a cycle')
   const source = baseFile === file ? layer : loadExtendedFile(baseFile, context)
-  if (!Object.hasOwn(mappingAt(source.tree, 'services'), baseName))
+  if (!Object.hasOwn(getMappingAt(source.tree, 'services'), baseName))
     throw refusal(`${baseFile} has no service ${baseName}`)
 
   // The base may extend another service itself. Rename it to `name`, so that the two merge.
   const complete = extendService(source, baseName, baseFile, context, [...extending, step])
-  const baseService = mappingAt(mappingAt(complete.tree, 'services'), baseName)
+  const baseService = getMappingAt(getMappingAt(complete.tree, 'services'), baseName)
   const base = {
     tree: { services: { [name]: baseService } },
     positions: complete.positions.moved(['services', baseName], path),
@@ -176,7 +176,7 @@ function extendService(
 
   const { extends: _, ...overrides } = service
   const merged = mergeLayers(base, { ...layer, tree: { services: { [name]: overrides } } }, context)
-  const services = { ...mappingAt(layer.tree, 'services'), ...mappingAt(merged.tree, 'services') }
+  const services = { ...getMappingAt(layer.tree, 'services'), ...getMappingAt(merged.tree, 'services') }
   return { ...layer, tree: { ...layer.tree, services }, positions: merged.positions }
 }
 
@@ -195,7 +195,7 @@ function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
   const items = isList(include) ? include : []
   const included = items.map((item, index) => {
     const path = ['include', String(index)]
-    return located(path, layer.positions, () => loadIncludedProject(item, file, context))
+    return withLocation(path, layer.positions, () => loadIncludedProject(item, file, context))
   })
   const layers = [...included, { ...layer, tree }]
   return layers.reduce((below, above) => mergeLayers(below, above, context))
@@ -233,7 +233,9 @@ function fromVariables(environment: Environment): PathRules<Rewrite> {
   return new PathRules({
     'services.*.environment': ofMappings(fillValues),
     'services.*.build': ofMappings((build) => {
-      const args = Object.entries(fillValues(mappingAt(build, 'args'))).filter(([, value]) => value !== null)
+      const args = Object.entries(fillValues(getMappingAt(build, 'args'))).filter(
+        ([, value]) => value !== null,
+      )
       return { ...build, args: Object.fromEntries(args) }
     }),
     'secrets.*': withContent,

@@ -1,7 +1,7 @@
 // Finds the name of a project. Commands such as `skep ps` need nothing else, so this file must not import the loader.
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
-import { located } from '../../compose/positions.js'
+import { withLocation } from '../../compose/positions.js'
 import { asText } from '../../compose/tree.js'
 import { parseDocuments } from './document.js'
 import { createLookup } from './env-file.js'
@@ -35,6 +35,8 @@ function writtenName(source: ProjectFiles, environment: Environment): string | u
     parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}
   return (
     positions &&
-    located(['name'], positions, () => interpolate(asText(tree?.['name']) ?? '', createLookup(environment)))
+    withLocation(['name'], positions, () =>
+      interpolate(asText(tree?.['name']) ?? '', createLookup(environment)),
+    )
   )
 }

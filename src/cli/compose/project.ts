@@ -13,9 +13,9 @@ import {
 } from './locate.js'
 import { editServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/model.js'
-import { ComposeError, located } from '../../compose/positions.js'
+import { ComposeError, withLocation } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
-import { valueAt, type Value } from '../../compose/tree.js'
+import { getValueAt, type Value } from '../../compose/tree.js'
 import { getProjectDirectory, parseLayers, resolveProjectName } from './project-name.js'
 
 /**
@@ -57,7 +57,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   for (const [key, service] of Object.entries(complete.services)) {
     if (hasProfile(service, profiles)) {
       const path = ['services', key, 'env_file']
-      const loaded = located(path, positions, () => readServiceFiles(service, environment, readText))
+      const loaded = withLocation(path, positions, () => readServiceFiles(service, environment, readText))
       active.set(key, loaded)
     } else {
       inactive.set(key, service)
@@ -118,12 +118,12 @@ export function findDeclaration(
     const variables = projectEnvironment(directory, source)
     const environment = { ...variables, COMPOSE_PROJECT_NAME: resolveProjectName(source) }
     const { tree } = loadFiles(files, { readFile, environment, directory, including: [], warn: () => {} })
-    return valueAt(tree, [section, key])
+    return getValueAt(tree, [section, key])
   } catch (error) {
     if (!(error instanceof ComposeError)) throw error
     const mentioningKey = files.filter((file) => readFile(file)?.includes(key))
     const layers = parseLayers({ ...source, files: mentioningKey })
-    const declarations = layers.map(({ tree }) => valueAt(tree, [section, key]))
+    const declarations = layers.map(({ tree }) => getValueAt(tree, [section, key]))
     return declarations.findLast((value) => value !== undefined)
   }
 }

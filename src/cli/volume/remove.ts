@@ -1,4 +1,4 @@
-import { asText, valueAt } from '../../compose/tree.js'
+import { asText, getValueAt } from '../../compose/tree.js'
 import { nearest } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
@@ -70,7 +70,7 @@ function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string 
 function findDeclaredName(key: string): string | undefined {
   const volume = findLocalDeclaration('volumes', key)
   if (volume === undefined) return undefined
-  const explicitName = asText(valueAt(volume, ['name']))
+  const explicitName = asText(getValueAt(volume, ['name']))
   if (explicitName !== undefined) return explicitName
-  return valueAt(volume, ['external']) ? key : `${getCurrentStack()}_${key}`
+  return getValueAt(volume, ['external']) ? key : `${getCurrentStack()}_${key}`
 }

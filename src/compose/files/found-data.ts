@@ -1,6 +1,6 @@
 import { isTemplate } from '../../model/volumes/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { deployedDataMounts } from '../stack/local-data.js'
+import { listDeployedDataMounts } from '../stack/local-data.js'
 import type { BindFacts, DeployedService } from './facts.js'
 
 /**
@@ -32,6 +32,6 @@ export async function findServicesWithData(
 
 /** Returns the volumes and paths of a service's data, except those whose name is a template. */
 function listSources(spec: ServiceSpec): string[] {
-  const mounts = deployedDataMounts(spec).filter((mount) => !isTemplate(mount))
+  const mounts = listDeployedDataMounts(spec).filter((mount) => !isTemplate(mount))
   return mounts.map(({ source }) => source)
 }

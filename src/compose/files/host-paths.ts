@@ -3,7 +3,7 @@ import { isDockerSocket } from '../../model/services/docker-socket.js'
 import { listSpecMounts, isWithin } from '../../model/volumes/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { NodeRef } from '../../model/objects.js'
-import { deployedDataMounts } from '../stack/local-data.js'
+import { listDeployedDataMounts } from '../stack/local-data.js'
 import {
   createsSource,
   getConstraints,
@@ -174,7 +174,7 @@ function findDataToRead(
   )
   if (related.length > 0) return related
   // A directory such as `/var/log` may contain the data of any service. That counts only if nothing else places the reader.
-  const canRunAnywhere = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
+  const canRunAnywhere = getConstraints(service).length === 0 && listDeployedDataMounts(service).length === 0
   return canRunAnywhere ? overlapping : []
 }
 

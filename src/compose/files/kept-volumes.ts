@@ -67,7 +67,7 @@ export function keepsVolumes(spec: ServiceSpec): boolean {
 }
 
 /** Returns the container paths of the anonymous volumes that `withKeptVolumes` has turned into named ones. */
-export function keptTargets(spec: ServiceSpec): readonly string[] {
+export function listKeptTargets(spec: ServiceSpec): readonly string[] {
   const targets: string[] = []
   for (const { Source, Target = '' } of getMounts(spec)) {
     if (Source === buildVolumeName(spec.Name ?? '', Target)) targets.push(Target)

@@ -10,7 +10,7 @@ import {
 import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
-import { deployedDataMounts } from '../stack/local-data.js'
+import { listDeployedDataMounts } from '../stack/local-data.js'
 import {
   isPlaced,
   isBlank,
@@ -164,7 +164,7 @@ async function needsOtherNode(
   nodeId: string,
   { deployed, others, findPaths }: BindFacts,
 ): Promise<boolean> {
-  const dataSources = deployedDataMounts(service)
+  const dataSources = listDeployedDataMounts(service)
     .filter((mount) => !isTemplate(mount))
     .map(({ source }) => source)
   const recorded = [...deployed, ...others]
@@ -315,7 +315,7 @@ export async function locateDeviceVolumes(
     for (const service of services) {
       const { Name: serviceName = '' } = service
       const note = `${device} is on ${hostname}, so the service runs there`
-      for (const { source, target } of deployedDataMounts(service)) {
+      for (const { source, target } of listDeployedDataMounts(service)) {
         if (source === name) volumes.push({ serviceName, target, nodeId, note })
       }
     }

@@ -33,7 +33,7 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
     OpenStdin: service.stdin_open,
     ReadOnly: service.read_only,
     Mounts: filled(toMounts(service, model)),
-    StopGracePeriod: nanos(service.stop_grace_period),
+    StopGracePeriod: toNanos(service.stop_grace_period),
     Healthcheck: service.healthcheck === undefined ? undefined : filled(toHealthConfig(service.healthcheck)),
     // `host=address` becomes `address host`, as in `/etc/hosts`.
     Hosts: service.extra_hosts?.map((host) => host.replace(/^([^=]+)=(.+)$/, '$2 $1')),
@@ -49,7 +49,7 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   })
 }
 
-export function nanos(duration: string | undefined): number | undefined {
+export function toNanos(duration: string | undefined): number | undefined {
   return duration === undefined ? undefined : parseDuration(duration)
 }
 
@@ -92,10 +92,10 @@ function toHealthConfig(check: HealthCheckModel): HealthConfig {
   if (check.disable === true) return { Test: ['NONE'] }
   return present<HealthConfig>({
     Test: check.test,
-    Interval: nanos(check.interval),
-    Timeout: nanos(check.timeout),
-    StartPeriod: nanos(check.start_period),
-    StartInterval: nanos(check.start_interval),
+    Interval: toNanos(check.interval),
+    Timeout: toNanos(check.timeout),
+    StartPeriod: toNanos(check.start_period),
+    StartInterval: toNanos(check.start_interval),
     Retries: check.retries,
   })
 }

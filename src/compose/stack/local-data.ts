@@ -26,6 +26,6 @@ export function withLocalDataLabels(written: ServiceSpec): ServiceSpec {
 }
 
 /** Returns the local mounts that will be data once the service is deployed. */
-export function deployedDataMounts(spec: ServiceSpec): readonly LocalMount[] {
+export function listDeployedDataMounts(spec: ServiceSpec): readonly LocalMount[] {
   return listDataMounts(withLocalDataLabels(spec))
 }

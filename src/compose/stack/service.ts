@@ -22,7 +22,7 @@ import type {
   UpdateModel,
 } from '../model.js'
 import { withFullSecretNames } from '../references.js'
-import { nanos, toContainerSpec } from './container.js'
+import { toNanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
 import { filled, present } from './present.js'
 
@@ -80,9 +80,9 @@ function toUpdateConfig(config: UpdateModel | undefined): UpdateConfig | undefin
   if (config === undefined) return undefined
   return present<UpdateConfig>({
     Parallelism: config.parallelism ?? 1,
-    Delay: nanos(config.delay),
+    Delay: toNanos(config.delay),
     FailureAction: config.failure_action,
-    Monitor: nanos(config.monitor),
+    Monitor: toNanos(config.monitor),
     MaxFailureRatio: config.max_failure_ratio,
     Order: config.order,
   })
@@ -101,9 +101,9 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
     return present<RestartPolicy>({
       // Compose also allows `condition` to use the values of the `restart` key, such as `always`.
       Condition: ownValue(conditions, policy.condition ?? '') ?? policy.condition,
-      Delay: nanos(policy.delay),
+      Delay: toNanos(policy.delay),
       MaxAttempts: policy.max_attempts,
-      Window: nanos(policy.window),
+      Window: toNanos(policy.window),
     })
   }
   const [name = '', attempts] = restart.split(':')

@@ -4,7 +4,7 @@ import type { DataNode } from '../../model/volumes/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
-import { located } from '../positions.js'
+import { withLocation } from '../positions.js'
 import { type Project, DirectoryError, type ReadFile } from '../project.js'
 import { adaptToSwarm, type Unused } from './adapt/index.js'
 import { toDependencies } from './dependencies.js'
@@ -42,13 +42,13 @@ export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwn
   // `located` adds the file and line to an error.
   const convertSources = (kind: 'configs' | 'secrets') =>
     listNonExternal(model[kind]).map(([key, source]) =>
-      located([kind, key], positions, () => toSourceSpec(source, model, readFile)),
+      withLocation([kind, key], positions, () => toSourceSpec(source, model, readFile)),
     )
   const networks = listNonExternal(model.networks).map(([, network]) => toNetworkSpec(network, model))
   const configs = convertSources('configs')
   const secrets = convertSources('secrets')
   const services = Object.entries(model.services).map(([key, service]) =>
-    located(['services', key], positions, () => toServiceSpec(key, service, model)),
+    withLocation(['services', key], positions, () => toServiceSpec(key, service, model)),
   )
   return { networks, configs, secrets, services, dependencies: toDependencies(model), unused }
 }

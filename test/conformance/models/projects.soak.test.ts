@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { asMapping, mappingAt, type Mapping } from '../../../src/compose/tree.js'
+import { asMapping, getMappingAt, type Mapping } from '../../../src/compose/tree.js'
 import { mapValues } from '../../../src/env/own.js'
 import { needs } from '../../lib/needs.js'
 import { compareSpecs, projectsIn } from './same-specs.js'
@@ -17,13 +17,13 @@ test(
   async (t) => {
     const root = mkdtempSync(join(tmpdir(), 'skep-models-'))
     t.after(() => rmSync(root, { recursive: true }))
-    const scenes = mappingAt(
+    const scenes = getMappingAt(
       parse(readFileSync('test/e2e/apps/differential/projects.yaml', 'utf8')) as Mapping,
       'projects',
     )
     const written = Object.entries(scenes).map(([name, scene]) => {
-      const compose = mappingAt(asMapping(scene), 'compose')
-      const services = mapValues(mappingAt(compose, 'services'), (one) => ({
+      const compose = getMappingAt(asMapping(scene), 'compose')
+      const services = mapValues(getMappingAt(compose, 'services'), (one) => ({
         image: 'app',
         ...asMapping(one),
       }))

@@ -12,7 +12,7 @@ import {
   toBuildCall,
   type BuildCall,
 } from './arguments.js'
-import { secretsInLabels } from '../../../compose/references.js'
+import { listSecretsInLabels } from '../../../compose/references.js'
 import { mapServices } from '../../../compose/stack/report.js'
 import { postOrder } from '../select.js'
 
@@ -81,7 +81,7 @@ export function splitBuilds(
   }
 
   const mounted = Object.values(model.services).flatMap(({ secrets = [] }) => secrets)
-  const used = [...mounted.map(({ source }) => source), ...secretsInLabels(model)]
+  const used = [...mounted.map(({ source }) => source), ...listSecretsInLabels(model)]
   const secrets = Object.entries(model.secrets).filter(([key]) => used.includes(key))
   return { builds, project: { ...project, model: { ...model, secrets: Object.fromEntries(secrets) } } }
 }

@@ -16,7 +16,7 @@ import {
   getMounts,
   type PathContent,
 } from '../../../../src/compose/files/binds.js'
-import { keptTargets, withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
+import { listKeptTargets, withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
 import type { BindFacts } from '../../../../src/compose/files/facts.js'
 import { placeBinds, type PlacedBinds } from '../../../../src/compose/files/place.js'
 import { withLocalDataLabels } from '../../../../src/compose/stack/local-data.js'
@@ -211,7 +211,7 @@ test('a second deployment does not spread a constraint to services that share an
 test('volumes of the image and anonymous volumes get a name for each replica, unless a mount hides them', async () => {
   const [spec = {}] = (await place(['/cache, ./src:/app:ro, /srv/here:/logs'])).services
   const kept = withKeptVolumes(spec, ['/data/', '/app', '/logs/', '/cache'])
-  assert.deepEqual(keptTargets(kept), ['/cache', '/data'])
+  assert.deepEqual(listKeptTargets(kept), ['/cache', '/data'])
   assert.match(getMounts(kept)[2]?.Source ?? '', /^shop_s0_data-\w{6}\.\{\{\.Task\.Slot\}\}$/)
   assert.equal(withLocalDataLabels(withKeptVolumes({}, ['/data'])).Labels?.['skep.volume-copies'], 'one')
   assert.deepEqual(getMounts(withKeptVolumes({ Labels: { 'skep.scratch': 'all' } }, ['/data'])), [])
@@ -222,8 +222,8 @@ test('a job gets no volume for a VOLUME of its image, unless the file lists the 
     Mode: { ReplicatedJob: {} },
     TaskTemplate: { ContainerSpec: { Mounts } },
   })
-  assert.deepEqual(keptTargets(withKeptVolumes(job(), ['/data'])), [])
-  assert.deepEqual(keptTargets(withKeptVolumes(job({ Type: 'volume', Target: '/data' }), ['/data'])), [
+  assert.deepEqual(listKeptTargets(withKeptVolumes(job(), ['/data'])), [])
+  assert.deepEqual(listKeptTargets(withKeptVolumes(job({ Type: 'volume', Target: '/data' }), ['/data'])), [
     '/data',
   ])
 })
