@@ -90,7 +90,7 @@ async function existingServices(
 }
 
 /** Returns what a deployment needs to handle bind mounts. */
-export function bindFacts(
+export function collectBindFacts(
   api: DockerClient,
   files: UserFiles,
   { deployed, others }: KnownServices,

@@ -46,7 +46,7 @@ export type DeployStep = (
   context: DeployContext,
 ) => DraftEdit | void | Promise<DraftEdit | void>
 
-export function firstDraft({ written, options }: DeployContext): StackDraft {
+export function createFirstDraft({ written, options }: DeployContext): StackDraft {
   return {
     services: written.services,
     unstored: [],

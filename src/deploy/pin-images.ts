@@ -17,7 +17,7 @@ import type { DeployContext } from './context.js'
 import type { StackDraft, DraftEdit } from './draft.js'
 import { classifyPull, classifyResponse, lookUpImage, unlessEngineFails } from './look-up-image.js'
 import { imageError, keyOfService } from './refusals.js'
-import { whyUnusable } from './unusable-image.js'
+import { explainWhyUnusable } from './unusable-image.js'
 
 /**
  * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
@@ -97,7 +97,7 @@ async function choose(
   }
 
   const current = context.current.find(({ Name }) => Name === spec.Name)
-  const refusal = whyUnusable(image, { chosen: choice.spec, current, pulls }, facts, wording)
+  const refusal = explainWhyUnusable(image, { chosen: choice.spec, current, pulls }, facts, wording)
   if (refusal !== undefined) throw imageError(refusal, spec, project)
   return choice
 }

@@ -1,6 +1,6 @@
 import type { Stack } from '../compose/stack/stack.js'
 import { readContext, type Preparation } from './context.js'
-import { buildStack, applyEdit, firstDraft, type DeployStep, type StackDraft } from './draft.js'
+import { buildStack, applyEdit, createFirstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
 import * as stack from './stack-steps.js'
 
@@ -32,7 +32,7 @@ export async function prepareStack(
   preparation: Preparation,
 ): Promise<{ readonly stack: Omit<Stack, 'unused'>; readonly draft: StackDraft }> {
   const context = await readContext(preparation)
-  let draft = firstDraft(context)
+  let draft = createFirstDraft(context)
   for (const step of steps) draft = applyEdit(draft, (await step(draft, context)) ?? {})
   return { stack: buildStack(draft, context), draft }
 }

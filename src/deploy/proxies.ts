@@ -10,7 +10,7 @@ import { isDiscoverable, readsSocket } from './one-host.js'
  * @param deployed all services of the swarm. They refer to networks by ID.
  * @returns at most one warning.
  */
-export function proxyWarnings(
+export function findProxyWarnings(
   own: readonly ServiceSpec[],
   deployed: readonly ServiceSpec[],
   networkNames: ReadonlyMap<string, string>,

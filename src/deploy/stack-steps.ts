@@ -8,13 +8,13 @@ import { findServicesWithData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { listDeployedDataMounts } from '../compose/stack/local-data.js'
-import { bindFacts, withoutNodePaths } from './bind-facts.js'
+import { collectBindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
 import { isDiscoverable, pinToOneHost, readsSocket, withoutDataPins } from './one-host.js'
-import { proxyWarnings } from './proxies.js'
+import { findProxyWarnings } from './proxies.js'
 
 export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
   if (!isDeployer) return checkExternals(api, project)
@@ -112,7 +112,7 @@ export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneH
   const [deployed, networks] = await Promise.all([call(api, 'GET /services'), call(api, 'GET /networks')])
   const deployedSpecs = deployed.map(({ Spec }) => Spec)
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]))
-  return { warnings: proxyWarnings(services, deployedSpecs, networkNames) }
+  return { warnings: findProxyWarnings(services, deployedSpecs, networkNames) }
 }
 
 /** Removes the constraint to a host from services that their data keeps there anyway, so that the data can move. */
@@ -127,7 +127,7 @@ export const tieByData: DeployStep = async (draft, context) => {
 
 function planFiles({ api, files, known, options, isDeployer, managerId }: DeployContext) {
   return {
-    ...bindFacts(api, files, known, options.leaveData ?? []),
+    ...collectBindFacts(api, files, known, options.leaveData ?? []),
     ...(isDeployer && withoutNodePaths(api, managerId)),
   }
 }

@@ -20,7 +20,7 @@ export interface ImageRequest {
  * Returns why the nodes will not get or run a service's image, and the remedy. Returns undefined if they may succeed.
  * @param image as the Compose file names it.
  */
-export function whyUnusable(
+export function explainWhyUnusable(
   image: string,
   request: ImageRequest,
   facts: ImageFacts,

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { chooseImage, getImage, keepImage, type ImageFacts } from '../../../src/deploy/choose-image.js'
 import { findDataWriter } from '../../../src/deploy/pin-images.js'
 import { registryFailure } from '../../../src/model/images/registry-failure.js'
-import { whyUnusable } from '../../../src/deploy/unusable-image.js'
+import { explainWhyUnusable } from '../../../src/deploy/unusable-image.js'
 import { changeTexts } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { flagWording } from '../../../src/cli/deploy/wording.js'
@@ -164,7 +164,7 @@ function verdict(
 ): string {
   const all = { registry: responses, local: undefined, ...facts }
   const { spec: chosen } = chooseImage(sent, current, all, flagWording)
-  return whyUnusable(getImage(sent), { chosen, current, pulls }, all, flagWording) ?? getImage(chosen)
+  return explainWhyUnusable(getImage(sent), { chosen, current, pulls }, all, flagWording) ?? getImage(chosen)
 }
 
 test('a new image is refused if the registry lacks it or refuses the login, and no node is known to have it', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { proxyWarnings } from '../../../src/deploy/proxies.js'
+import { findProxyWarnings } from '../../../src/deploy/proxies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { stackOfText } from './compose/stack-of.js'
@@ -24,7 +24,9 @@ function warned(own: readonly ServiceSpec[], others: readonly ServiceSpec[]): re
   const deployed = JSON.parse(
     JSON.stringify([...own, ...others]).replaceAll('"web"', '"id"'),
   ) as ServiceSpec[]
-  return proxyWarnings(own, deployed, new Map([['id', 'web']])).map((text) => text.replace(/, because.*/, ''))
+  return findProxyWarnings(own, deployed, new Map([['id', 'web']])).map((text) =>
+    text.replace(/, because.*/, ''),
+  )
 }
 
 const proxy = stack('proxy', `image: traefik, networks: [web], ${socket}`, labelled)
