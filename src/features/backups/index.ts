@@ -4,7 +4,7 @@ import type { Feature } from '../feature.js'
 export const backups: Feature = {
   manager: async () => (await import('./manager/index.js')).backupsOnManager,
   worker: async () => (await import('./worker/index.js')).backupsOnWorker,
-  routes: async () => (await import('./routes.js')).backupRoutes,
+  routes: async () => (await import('./routes.js')).registerBackupRoutes,
   metrics: async () => (await import('./metrics.js')).backupMetrics,
   commands: {
     backup: async () => (await import('./cli/command.js')).backupCommand,

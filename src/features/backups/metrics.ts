@@ -1,6 +1,6 @@
 import type { Collector } from '../../daemon/metrics/collector.js'
 import { skipFailing } from '../../env/error-boundary.js'
-import { backupFault, backupPlans } from './manager/plans.js'
+import { findBackupFault, listBackupPlans } from './manager/plans.js'
 
 /** The last success of each backup. Every manager reports them. */
 export const backupMetrics: Collector = (gauge) => {
@@ -14,11 +14,11 @@ export const backupMetrics: Collector = (gauge) => {
   return (_env, { swarm }) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
-    for (const plan of backupPlans(manager.view, skipFailing)) {
+    for (const plan of listBackupPlans(manager.view, skipFailing)) {
       const { id: name } = plan
       const job = manager.view.backups.get(name)
       success.set({ name }, (job?.last?.atMs ?? 0) / 1000)
-      failing.set({ name }, Number(backupFault(manager.view, plan, manager.clock.nowMs()) !== undefined))
+      failing.set({ name }, Number(findBackupFault(manager.view, plan, manager.clock.nowMs()) !== undefined))
     }
   }
 }

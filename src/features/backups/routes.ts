@@ -47,15 +47,15 @@ import { inspectThrough } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
 import {
   awaitsStart,
-  backupFault,
-  backupPlans,
+  findBackupFault,
+  listBackupPlans,
   checkTakeOver,
   findBackup,
   hasBackups,
   isRebuilding,
-  outermost,
+  keepOutermost,
   replicaData,
-  requiredTarget,
+  requireTarget,
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
@@ -64,7 +64,10 @@ import { serve, type RequestOf } from '../../routes/serve.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
-export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
+export function registerBackupRoutes(
+  app: FastifyInstance,
+  { env, backend: { swarm }, events }: RouteContext,
+): void {
   const ownNode = () => swarm.getCallee(swarm.status().nodeId ?? '')
 
   const openTarget = (view: View, target: BackupTarget) =>
@@ -95,7 +98,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     change: Partial<BackupTarget>,
     takesOver = false,
   ) {
-    const getTarget = (view: View) => ({ ...requiredTarget(view), ...change })
+    const getTarget = (view: View) => ({ ...requireTarget(view), ...change })
     const before = (await access.manager()).view
     const { isEmpty } = await (takesOver ? openTarget : tryTarget)(before, getTarget(before))
     // Testing the target takes time, so it may have changed meanwhile.
@@ -141,9 +144,9 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
     }
     const part = {
-      repository: repositoryAccess(requiredTarget(view), repository, found.generation),
+      repository: repositoryAccess(requireTarget(view), repository, found.generation),
       id: found.id,
-      paths: outermost(names).map((name) => snapshotPath(parseVolumeName(name))),
+      paths: keepOutermost(names).map((name) => snapshotPath(parseVolumeName(name))),
     }
     const { bytes } =
       found.pathCount === names.length ? found : await ownNode().call(backupCalls.measure, part)
@@ -262,7 +265,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 
 /** Lists each replica's data with the state of its backup, and then the swarm's own jobs. */
 function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly BackupState[] {
-  const plans = new Map(backupPlans(view, skipFailing).map((plan) => [plan.id, plan]))
+  const plans = new Map(listBackupPlans(view, skipFailing).map((plan) => [plan.id, plan]))
   const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
   const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
   const nextRun = memoize((schedule: string) =>
@@ -304,7 +307,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
       doneBytes: run?.doneBytes ?? 0,
       totalBytes: run?.totalBytes ?? 0,
-      problem: (plan && (backupFault(view, plan, clock.nowMs()) ?? staleDump(plan))) ?? '',
+      problem: (plan && (findBackupFault(view, plan, clock.nowMs()) ?? staleDump(plan))) ?? '',
       ...(job?.failure && { hasFailed: true }),
       ...(last && { lastSuccessAt: formatTime(last.atMs) }),
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),

@@ -4,7 +4,7 @@ import type { Feature } from '../feature.js'
 export const https: Feature = {
   manager: async () => (await import('./manager/index.js')).httpsOnManager,
   worker: async () => (await import('./worker/index.js')).httpsOnWorker,
-  routes: async () => (await import('./routes.js')).siteRoutes,
+  routes: async () => (await import('./routes.js')).registerSiteRoutes,
   metrics: async () => (await import('./metrics.js')).siteMetrics,
   commands: {
     http: async () => (await import('./cli/command.js')).httpCommand,

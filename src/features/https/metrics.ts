@@ -1,4 +1,4 @@
-import { siteStates } from './manager/problems.js'
+import { listSiteStates } from './manager/problems.js'
 import { nodeLabelNames, type Collector } from '../../daemon/metrics/collector.js'
 import { TrafficMeter } from './worker/traffic-meter.js'
 
@@ -32,7 +32,7 @@ export const siteMetrics: Collector = (gauge, counter) => {
     const view = swarm.localManager()?.view
     if (view === undefined) return
     for (const site of view.services.by('http', 'site')) {
-      for (const { host, certificate, failure, expiresAtMs } of siteStates(
+      for (const { host, certificate, failure, expiresAtMs } of listSiteStates(
         { view, unixMs: env.nowMs() },
         site,
       )) {

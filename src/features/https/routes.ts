@@ -11,7 +11,7 @@ import { selectServices } from '../../routes/status.js'
 import { serve } from '../../routes/serve.js'
 import { sumVisits } from './calls.js'
 
-export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
+export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext): void {
   probeRoute(app)
 
   // For the dashboard's graphs of sites.
@@ -40,11 +40,11 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
     if (sinceMs === undefined) throw badRequest('since must be a time, such as 2027-01-31T09:30:00Z')
     const { view, wholeView, clock } = await access.manager()
 
-    const { gapsSince, readTraffic } = await import('./manager/traffic.js')
+    const { warnAboutGaps, readTraffic } = await import('./manager/traffic.js')
     const ids = selectServices(view, name).map(({ id }) => id)
     // Both times are rounded down. Subtracting 1 ms excludes the sample that was taken at `since`.
     const lastMs = env.nowMs() - sinceMs - 1
-    const gaps = gapsSince(wholeView, clock.nowMs() - lastMs)
+    const gaps = warnAboutGaps(wholeView, clock.nowMs() - lastMs)
     const { sites, warnings: failures } = await readTraffic(
       wholeView,
       (id) => access.getCallee(id),

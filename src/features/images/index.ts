@@ -4,5 +4,5 @@ import type { Feature } from '../feature.js'
 export const images: Feature = {
   manager: async () => (await import('./manager/index.js')).imagesOnManager,
   worker: async () => (await import('./worker/index.js')).imagesOnWorker,
-  routes: async () => (await import('./routes.js')).imageRoutes,
+  routes: async () => (await import('./routes.js')).registerImageRoutes,
 }

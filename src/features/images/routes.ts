@@ -10,7 +10,7 @@ import { serve } from '../../routes/serve.js'
 
 const progressEveryMs = 2000
 
-export const imageRoutes: Routes = (app, { env, backend, closing }) => {
+export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
   // Lets `skep deploy` show the progress of a step that can take minutes.
   serve(app, storeImageOperation, async (request, reply) => {
     const { image: name } = request.query

@@ -6,7 +6,7 @@ import { selectServices } from '../../routes/status.js'
 import { serve } from '../../routes/serve.js'
 
 /** The route behind `skep usage` and the dashboard's charts. */
-export function usageRoute(app: FastifyInstance): void {
+export function registerUsageRoute(app: FastifyInstance): void {
   serve(app, usageOperation, async ({ access, query }, reply) => {
     const { view, wholeView, parts } = await access.manager()
     const { name = '', node = '' } = query

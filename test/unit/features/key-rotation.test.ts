@@ -4,8 +4,8 @@ import { thumbprintOf } from '../../../src/features/https/manager/acme.js'
 import { createRootCa } from '../../../src/ca/index.js'
 import { restrictedView } from '../../../src/manager/access/restricted-view.js'
 import { rootRotationLoop } from '../../../src/manager/ca/root-rotation.js'
-import { certificateLoop } from '../../../src/features/https/manager/certificate-loop.js'
-import { retirementLoop } from '../../../src/features/https/manager/retirement-loop.js'
+import { createCertificateLoop } from '../../../src/features/https/manager/certificate-loop.js'
+import { createRetirementLoop } from '../../../src/features/https/manager/retirement-loop.js'
 import { listStoredKeys, nextStep } from '../../../src/manager/keys/inventory.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { repositoryAccess, withNewKey } from '../../../src/model/backups/backups.js'
@@ -33,7 +33,11 @@ async function leader(t: TestContext) {
     tx.create('tasks', newObject(aTask({ id: 'p', serviceId: proxy.id, nodeId: 'n1', status: running }))),
   )
   const web = await f.addService(aSpec({ Labels: { 'skep.http': `${host}:80` } }))
-  const loops = new LoopRunner(env, store, [certificateLoop(acme), retirementLoop(acme), rootRotationLoop])
+  const loops = new LoopRunner(env, store, [
+    createCertificateLoop(acme),
+    createRetirementLoop(acme),
+    rootRotationLoop,
+  ])
   loops.start()
   t.after(() => loops.stop())
   const run = (ms: number) => runFor(env, ms)

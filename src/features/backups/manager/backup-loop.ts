@@ -18,7 +18,7 @@ import { BackupAttempt, releaseLocks, type AttemptResult, type BackupContext } f
 import {
   awaitsBackupKey,
   awaitsStart,
-  backupPlans,
+  listBackupPlans,
   checkPlan,
   ensureBackupJob,
   isRebuilding,
@@ -47,7 +47,7 @@ interface RunningAttempt {
 }
 
 /** Starts the backup jobs that are due, and records their results. */
-export function backupLoop(
+export function createBackupLoop(
   obstaclesOn: BackupContext['obstaclesOn'],
   getCallee: BackupContext['getCallee'],
   ownNodeId: string,
@@ -169,14 +169,14 @@ export function backupLoop(
         if (target !== undefined) queue.addAfter(wholeCluster, recheckMs)
         const { tryKey } = queue.errors
         const plans = new Map(
-          (isRebuilding(view) ? [] : backupPlans(view, tryKey)).map((plan) => [plan.id, plan]),
+          (isRebuilding(view) ? [] : listBackupPlans(view, tryKey)).map((plan) => [plan.id, plan]),
         )
         for (const [id, { basis }] of attempts) {
           const plan = plans.get(id)
           if (plan === undefined || tryKey(id, () => fingerprintPlan(plan)) !== basis) queue.forget(id)
           if (!queue.isRunning(id)) attempts.delete(id)
         }
-        const neededIn = memoize((tx: Tx) => new Set(backupPlans(tx, tryKey).map(({ id }) => id)))
+        const neededIn = memoize((tx: Tx) => new Set(listBackupPlans(tx, tryKey).map(({ id }) => id)))
         const update = (tx: Tx, id: string) => {
           const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), neededIn(tx).has(id)]
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })

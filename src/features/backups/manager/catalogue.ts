@@ -9,12 +9,12 @@ import type { LocalVolume } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls } from '../calls.js'
-import { failoverPlans } from './failover.js'
+import { listFailoverPlans } from './failover.js'
 import {
   ensureBackupJob,
   isRebuilding,
-  possibleJobs,
-  requiredTarget,
+  listPossibleJobs,
+  requireTarget,
   getBackupSubject,
   type JobName,
 } from './plans.js'
@@ -34,7 +34,7 @@ export async function listSnapshots(
   { id, repository }: JobName,
   filter: { readonly tag: string; readonly paths: string[] },
 ) {
-  const target = requiredTarget(view)
+  const target = requireTarget(view)
   const { length: formerKeys } = target.former ?? []
   const snapshots = []
   for (let generation = 0; generation <= formerKeys; generation++) {
@@ -48,19 +48,19 @@ export async function listSnapshots(
 type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 
 /** Updates the table from the target as soon as data is missing, because remedies and failovers read only the table. */
-export function catalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
+export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const [changes, lookUps] = [newQueue(), newQueue(backoff)]
 
     async function lookUp(copy: LocalVolume): Promise<void> {
-      const { setAtMs } = requiredTarget(view)
+      const { setAtMs } = requireTarget(view)
       const paths = [snapshotPath(copy)]
       const responses: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
-      for (const job of possibleJobs(view, copy)) {
+      for (const job of listPossibleJobs(view, copy)) {
         const list = (...tags: string[]) =>
           listSnapshots(view, getCallee(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
-        const plan = failoverPlans(view).find(({ id }) => id === job.id)
+        const plan = listFailoverPlans(view).find(({ id }) => id === job.id)
         const subject = plan === undefined ? '' : getBackupSubject(plan)
         const usable = plan === undefined ? [] : await list(subjectTag(subject))
         responses.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })

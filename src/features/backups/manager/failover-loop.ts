@@ -14,10 +14,10 @@ import { getHostname, type BackupJob, type Node } from '../../../model/objects.j
 import type { Tx } from '../../../store/store.js'
 import { backupCalls } from '../calls.js'
 import {
-  failoverCandidates,
-  failoverPlans,
+  listFailoverCandidates,
+  listFailoverPlans,
   findFailoverObstacle,
-  whyNotReady,
+  explainWhyNotReady,
   type FailoverPlan,
 } from './failover.js'
 import { wantedLeases } from './leases.js'
@@ -49,7 +49,7 @@ const maxPreflights = 16
  * Control loop for `skep.failover`. It keeps replicas ready to fail over, and starts a restore once their node has been
  * down for the label's delay.
  */
-export function failoverLoop(manager: ManagerContext): LoopFactory {
+export function createFailoverLoop(manager: ManagerContext): LoopFactory {
   return ({ newQueue }) => {
     const queue = newQueue()
     /** The running probes of hosts and offers of leases, by node ID. */
@@ -73,7 +73,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
     function findUnreadyReason(plan: FailoverPlan, { unready }: BackupJob): BackupJob['unready'] {
       const { view, clock } = manager.store
       if (view.nodes.get(plan.nodeId)?.status.state !== 'ready') return unready
-      const reason = whyNotReady(view, plan, clock.nowMs())
+      const reason = explainWhyNotReady(view, plan, clock.nowMs())
       return reason === undefined ? undefined : { reason, sinceMs: unready?.sinceMs ?? clock.nowMs() }
     }
 
@@ -131,7 +131,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
       const obstacle = findFailoverObstacle(view, plan, node)
       if (obstacle !== undefined) return obstacle
       const tried = plan.copies.flatMap((copy) => listRestoreAttempts(view, copy)).map(({ to }) => to.nodeId)
-      const hasUntried = failoverCandidates(view, plan).some(({ id }) => !tried.includes(id))
+      const hasUntried = listFailoverCandidates(view, plan).some(({ id }) => !tried.includes(id))
       const dueAtMs = Math.max(
         Math.max(outage.seenAtMs, outage.respondedAtMs) + plan.delayMs,
         (outage.triedAtMs.get(plan.id) ?? -Infinity) + (hasUntried ? recheckMs : retryMs),
@@ -193,7 +193,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         const { store, view } = manager
         for (const workQueue of [queue, probes, offers, preflights]) workQueue.take()
         if (view.backups.size === 0) return
-        const plans = failoverPlans(view, queue.errors.tryKey)
+        const plans = listFailoverPlans(view, queue.errors.tryKey)
         if (plans.length > 0) queue.addAfter(wholeCluster, recheckMs)
         const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
         watchOutages(nodes.filter(({ status }) => status.state === 'down'))
@@ -241,7 +241,7 @@ async function preflightCandidates(
     from: { nodeId, hostname },
     replace: true,
   }
-  for (const node of failoverCandidates(view, plan).slice(0, maxPreflights)) {
+  for (const node of listFailoverCandidates(view, plan).slice(0, maxPreflights)) {
     const to = { nodeId: node.id, hostname: getHostname(node) }
     try {
       await new MoveStep(

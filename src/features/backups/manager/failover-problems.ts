@@ -17,11 +17,11 @@ import type { NodeRef, VolumeMove } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 import {
-  delayText,
-  failoverPlans,
+  formatDelay,
+  listFailoverPlans,
   hasMissedBackups,
-  lackOfBackup,
-  whyNotReady,
+  explainMissingBackup,
+  explainWhyNotReady,
   type FailoverPlan,
 } from './failover.js'
 import { isRebuilding } from './plans.js'
@@ -32,8 +32,8 @@ const toleratedMs = 10 * 60_000
 export const lostWritesId = ({ id }: VolumeMove): string => problemId('failover', id)
 
 /** Finds the failovers that have happened, are due or are refused, and warns of those that would be refused. */
-export function failoverFindings({ view, nowMs }: ProblemFacts): Required<Findings> {
-  const findings = failoverPlans(view).map((plan) => readinessFindings(view, plan, nowMs))
+export function findFailoverProblems({ view, nowMs }: ProblemFacts): Required<Findings> {
+  const findings = listFailoverPlans(view).map((plan) => readinessFindings(view, plan, nowMs))
   return {
     problems: [
       ...view.volumeMoves.unsorted().flatMap((move) => lostWrites(view, move)),
@@ -94,12 +94,12 @@ function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): R
 }
 
 function checkReadiness(view: View, plan: FailoverPlan, nowMs: number): Findings {
-  const reason = whyNotReady(view, plan, nowMs)
+  const reason = explainWhyNotReady(view, plan, nowMs)
   if (reason === undefined) return {}
   const name = parseServiceName(plan.id)
   const finding = { text: `${plan.id} could not fail over now: ${reason}`, services: [name] }
   const { unready, run, failure } = view.backups.get(plan.id) ?? {}
-  const needsBackup = lackOfBackup(view, plan, nowMs) !== undefined
+  const needsBackup = explainMissingBackup(view, plan, nowMs) !== undefined
   const isLate = hasMissedBackups(view, plan, nowMs)
   // Only warn during the first backup, which can take long, and during a rebuild, which is reported separately.
   const isExcused =
@@ -129,7 +129,7 @@ function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findi
   if (move?.restore) return move.failover ? warn(`${id} is failing over to ${move.to.hostname}`) : {}
   const obstacle = view.backups.get(id)?.failoverObstacle
   if (obstacle === undefined)
-    return warn(`${id} fails over when ${hostname} has been silent for ${delayText(delayMs)}`)
+    return warn(`${id} fails over when ${hostname} has been silent for ${formatDelay(delayMs)}`)
   const node = nodeArgument(view, plan)
   const problem: Problem = {
     id: problemId('no-failover', id, sinceMs),

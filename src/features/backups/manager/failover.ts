@@ -8,8 +8,8 @@ import { restartGraceMs } from '../../../model/nodes/node-absence.js'
 import type { LocalVolume, Node } from '../../../model/objects.js'
 import { parseSchedule } from '../../../model/services/schedule.js'
 import type { View } from '../../../store/store.js'
-import { backupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
-import { listRestoreAttempts, fittingNodes } from './writes.js'
+import { listBackupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
+import { listRestoreAttempts, listFittingNodes } from './writes.js'
 
 /** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
 
@@ -23,15 +23,15 @@ export interface FailoverPlan extends DataPlan {
   readonly hostname: string
 }
 
-export const delayText = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
+export const formatDelay = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
 
 /**
  * Lists the replicas that can fail over, newest backup first. If several replicas share data, the first one restores
  * it.
  */
-export function failoverPlans(view: View, tryKey = skipFailing): readonly FailoverPlan[] {
+export function listFailoverPlans(view: View, tryKey = skipFailing): readonly FailoverPlan[] {
   const plans: FailoverPlan[] = []
-  for (const backupPlan of backupPlans(view, tryKey)) {
+  for (const backupPlan of listBackupPlans(view, tryKey)) {
     const plan = tryKey(backupPlan.id, () => toFailoverPlan(view, backupPlan))
     if (plan !== undefined) plans.push(plan)
   }
@@ -76,9 +76,9 @@ function sharedDataObstacle(view: View, { copies, nodeId }: FailoverPlan): strin
 }
 
 /** Lists the other nodes that could take a replica, as far as the store shows. */
-export function failoverCandidates(view: View, { id, copies, nodeId }: FailoverPlan): readonly Node[] {
+export function listFailoverCandidates(view: View, { id, copies, nodeId }: FailoverPlan): readonly Node[] {
   const names = copies.map(({ source }) => source)
-  return fittingNodes(view, id, names).filter((node) => node.id !== nodeId)
+  return listFittingNodes(view, id, names).filter((node) => node.id !== nodeId)
 }
 
 /** Whether a replica's last backup is too old for a failover at `lostAtMs`, in cluster time. */
@@ -94,7 +94,7 @@ export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: numbe
 }
 
 /** Says why a replica has no backup for a failover at `lostAtMs`, in cluster time. */
-export function lackOfBackup(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
+export function explainMissingBackup(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
   if (isRebuilding(view) || plan.copies.some(({ isUnconfirmed }) => isUnconfirmed))
     return 'the swarm is being rebuilt'
   if (view.backups.get(plan.id)?.last?.snapshot?.subject !== getBackupSubject(plan))
@@ -106,7 +106,7 @@ export function lackOfBackup(view: View, plan: FailoverPlan, lostAtMs: number): 
 /** Says why the rest of the swarm could not take a replica. */
 function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
   const { unfitNodes = {} } = view.backups.get(plan.id) ?? {}
-  const faults = failoverCandidates(view, plan).map(({ id }) => ownValue(unfitNodes, id))
+  const faults = listFailoverCandidates(view, plan).map(({ id }) => ownValue(unfitNodes, id))
   const hasFitNode = faults.includes(undefined)
   if (!hasFitNode) return faults[0] ?? 'no other node can take it'
 
@@ -122,8 +122,8 @@ function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
  * would stop it without a replacement.
  * @param nowMs cluster time.
  */
-export function whyNoFailover(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
-  return lackOfBackup(view, plan, nowMs) ?? sharedDataObstacle(view, plan) ?? lackOfNodes(view, plan)
+export function explainWhyNoFailover(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
+  return explainMissingBackup(view, plan, nowMs) ?? sharedDataObstacle(view, plan) ?? lackOfNodes(view, plan)
 }
 
 function lackOfLease({ copies, hostname }: FailoverPlan): string | undefined {
@@ -131,9 +131,9 @@ function lackOfLease({ copies, hostname }: FailoverPlan): string | undefined {
   return `${hostname} has not confirmed that it stops the tasks when it is cut off`
 }
 
-/** Like `whyNoFailover`, but the node must also have confirmed its lease. */
-export function whyNotReady(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
-  return whyNoFailover(view, plan, nowMs) ?? lackOfLease(plan)
+/** Like `explainWhyNoFailover`, but the node must also have confirmed its lease. */
+export function explainWhyNotReady(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
+  return explainWhyNoFailover(view, plan, nowMs) ?? lackOfLease(plan)
 }
 
 /** Says why a replica must not leave its node, which is down. The failover loop also probes the host. */
@@ -151,7 +151,8 @@ export function findFailoverObstacle(
   if (attempts.some(({ state, failover }) => failover && state === 'cancelled'))
     return 'its restore was cancelled'
 
-  const dataObstacle = sharedDataObstacle(view, plan) ?? lackOfBackup(view, plan, status.sinceMs ?? Infinity)
+  const dataObstacle =
+    sharedDataObstacle(view, plan) ?? explainMissingBackup(view, plan, status.sinceMs ?? Infinity)
   if (dataObstacle !== undefined) return dataObstacle
 
   // If the replica had no lease because it was not ready, that reason tells the user more.

@@ -1,7 +1,7 @@
 import type { FetchFiles } from '../../../manager/transfer/volumes/move-step.js'
 import { repositoryAccess } from '../../../model/backups/backups.js'
 import { backupCalls } from '../calls.js'
-import { requiredTarget } from './plans.js'
+import { requireTarget } from './plans.js'
 import { withProgress } from './progress.js'
 
 /** The part of a restore that reads the backup. The core's volume move does the rest. */
@@ -10,7 +10,7 @@ export const fetchFiles: FetchFiles = async (
   { moveId, name, path, snapshot },
   report,
 ) => {
-  const repository = repositoryAccess(requiredTarget(view), snapshot.repository, snapshot.generation)
+  const repository = repositoryAccess(requireTarget(view), snapshot.repository, snapshot.generation)
   const args = { job: moveId, repository, moveId, name, id: snapshot.id, path }
   const watch = { env, callee, job: moveId, signal: options.signal }
   return (await withProgress(watch, callee.call(backupCalls.fetch, args, options), report)).bytes

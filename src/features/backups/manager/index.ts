@@ -4,23 +4,23 @@ import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { checkBackupLabels } from '../../../model/backups/backup-labels.js'
 import { requireNode } from '../../../node/manager/manager-calls.js'
 import { renewLeasesCall } from '../calls.js'
-import { backupLoop } from './backup-loop.js'
-import { catalogueLoop } from './catalogue.js'
-import { failoverLoop } from './failover-loop.js'
-import { failoverFindings } from './failover-problems.js'
+import { createBackupLoop } from './backup-loop.js'
+import { createCatalogueLoop } from './catalogue.js'
+import { createFailoverLoop } from './failover-loop.js'
+import { findFailoverProblems } from './failover-problems.js'
 import { fetchFiles } from './fetch-files.js'
 import { backupKeyPart } from './keys.js'
-import { leaseLoop, renewLeases } from './leases.js'
-import { backupProblems, growthWarnings, resticWarnings } from './problems.js'
+import { createLeaseLoop, renewLeases } from './leases.js'
+import { findBackupProblems, findGrowthWarnings, findResticWarnings } from './problems.js'
 import { restoreLoop } from './restore-loop.js'
 import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
-    backupLoop(listNodeObstacles, manager.getCallee, manager.nodeId),
-    catalogueLoop(manager),
-    failoverLoop(manager),
-    leaseLoop,
+    createBackupLoop(listNodeObstacles, manager.getCallee, manager.nodeId),
+    createCatalogueLoop(manager),
+    createFailoverLoop(manager),
+    createLeaseLoop,
     (context) => restoreLoop(manager.parts, context),
   ],
   calls: ({ onLeader }) => [
@@ -36,10 +36,10 @@ export const backupsOnManager: ManagerPart = {
     restoreVolume: (args) => store.update((tx) => createRestore(env, tx, args)),
   }),
   findInSwarm: (facts) => {
-    const { problems, warnings } = failoverFindings(facts)
+    const { problems, warnings } = findFailoverProblems(facts)
     return {
-      problems: [...backupProblems(facts), ...problems],
-      warnings: [...resticWarnings(facts.view), ...growthWarnings(facts.view), ...warnings],
+      problems: [...findBackupProblems(facts), ...problems],
+      warnings: [...findResticWarnings(facts.view), ...findGrowthWarnings(facts.view), ...warnings],
     }
   },
   fetchFiles,

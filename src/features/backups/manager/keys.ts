@@ -7,14 +7,14 @@ import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 import type { Callee } from '../../../wire/rpc/client.js'
 import { backupCalls } from '../calls.js'
-import { backupPlans, isRebuilding, rebuildingText } from './plans.js'
+import { listBackupPlans, isRebuilding, rebuildingText } from './plans.js'
 import { writeBackupTarget } from './writes.js'
 
 const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) => {
   if (target === undefined) return undefined
   const { last, failure, run, isRequested } = view.backups.get(swarmJobId) ?? {}
   const error = run === undefined && !isRequested ? failure?.error : undefined
-  const plans = backupPlans(view)
+  const plans = listBackupPlans(view)
   const pause = isRebuilding(view) ? rebuildingText : undefined
   const unsaved = plans.filter(({ id, kind }) => kind === 'data' && !view.backups.get(id)?.last)
   const saveAgain = {

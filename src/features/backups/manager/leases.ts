@@ -10,7 +10,7 @@ import type { DataLease, LocalVolume } from '../../../model/objects.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import type { Lease } from '../calls.js'
-import { failoverPlans, whyNoFailover } from './failover.js'
+import { listFailoverPlans, explainWhyNoFailover } from './failover.js'
 
 /**
  * Returns the lease that each copy needs, by its ID. If services share a copy, the shortest delay counts.
@@ -19,7 +19,7 @@ import { failoverPlans, whyNoFailover } from './failover.js'
 export function wantedLeases(
   view: View,
   nowMs: number,
-  plans = failoverPlans(view),
+  plans = listFailoverPlans(view),
 ): ReadonlyMap<string, DataLease> {
   const wanted = new Map<string, DataLease>()
   for (const copy of view.localVolumes.unsorted()) {
@@ -30,7 +30,7 @@ export function wantedLeases(
     if (isLeaving && tasksUsing(view, copy, nodeId).length > 0)
       wanted.set(id, { delayMs: lease.delayMs, holders: lease.holders })
   }
-  const ready = plans.filter((plan) => whyNoFailover(view, plan, nowMs) === undefined)
+  const ready = plans.filter((plan) => explainWhyNoFailover(view, plan, nowMs) === undefined)
   for (const { copies, delayMs } of ready.toSorted((a, b) => b.delayMs - a.delayMs))
     for (const { id, users } of copies) wanted.set(id, { delayMs, holders: users })
   return wanted
@@ -78,7 +78,7 @@ export async function renewLeases(
 }
 
 /** Marks a lease as expired once its node has been down or removed for the whole delay, by this leader's own clock. */
-export const leaseLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
+export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
   const copies = newQueue()
   /** By copy ID: when this leader first saw its node lost, in monotonic time, and that node's `status.sinceMs`. */
   const losses = new Map<string, { readonly seenAtMs: number; readonly sinceMs: number | undefined }>()

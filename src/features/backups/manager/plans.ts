@@ -157,7 +157,7 @@ export function findCopiesToLock(
 }
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
-export function backupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
+export function listBackupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
   const data = replicaData(view, tryKey).flatMap((data) => tryKey(data.replica, () => dataPlan(data)) ?? [])
   const saves = [...data, swarmPlan]
@@ -189,7 +189,7 @@ export function awaitsStart(view: View, plan: BackupPlan): boolean {
 }
 
 /** Lists a replica's volumes that are still missing after a restore of the swarm, and that may have a backup. */
-export function awaitedRestores(view: View, plan: BackupPlan): readonly LocalVolume[] {
+export function listAwaitedRestores(view: View, plan: BackupPlan): readonly LocalVolume[] {
   const copies = plan.kind === 'data' ? plan.copies : []
   return copies.filter(
     (copy) =>
@@ -213,7 +213,7 @@ export const rebuildingText =
  * hide the last complete one.
  */
 export function checkTakeOver(view: View): void {
-  const [copy] = backupPlans(view).flatMap((plan) => awaitedRestores(view, plan))
+  const [copy] = listBackupPlans(view).flatMap((plan) => listAwaitedRestores(view, plan))
   if (copy !== undefined)
     throw wrongState(`the swarm cannot take over before it has ${volumeKey(copy)} again: see 'skep status'`)
 }
@@ -243,7 +243,7 @@ export function hasBackups(view: View, repository: string): boolean {
 }
 
 /** Says why a job has failed or is overdue, if it is either. @param nowMs cluster time. */
-export function backupFault(view: View, plan: BackupPlan, nowMs: number): string | undefined {
+export function findBackupFault(view: View, plan: BackupPlan, nowMs: number): string | undefined {
   if (isRebuilding(view)) return rebuildingText
   const { failure, run, dueSinceMs = nowMs, last } = view.backups.get(plan.id) ?? {}
   if (failure !== undefined) return failure.error
@@ -257,14 +257,14 @@ export function backupFault(view: View, plan: BackupPlan, nowMs: number): string
 }
 
 /** @throws {SwarmError} FailedPrecondition if the swarm has no target. */
-export function requiredTarget(view: View): BackupTarget {
+export function requireTarget(view: View): BackupTarget {
   const target = getCluster(view)?.backupTarget
   if (target !== undefined) return target
   throw wrongState("the swarm has no backup target: set one with 'skep backup target'")
 }
 
 /** Lists the jobs that may have saved a copy. Labels do not count, because a restored swarm may have older ones. */
-export function possibleJobs(view: View, copy: LocalVolume): readonly JobName[] {
+export function listPossibleJobs(view: View, copy: LocalVolume): readonly JobName[] {
   return firstReplicas(copy).flatMap((id) => {
     const service = serviceOfReplica(view, id)
     return (
@@ -284,7 +284,7 @@ export function findBackup(view: View, name: string, replica: string): JobName {
   const isOnRecord = recorded.some(({ id }) => replica === '' || id === replica)
   const possible = isOnRecord
     ? []
-    : listCopies(view, parseVolumeName(name)).flatMap((copy) => possibleJobs(view, copy))
+    : listCopies(view, parseVolumeName(name)).flatMap((copy) => listPossibleJobs(view, copy))
   const all = [...new Set([...recorded, ...possible])]
   const jobs = all.filter(({ id }) => replica === '' || id === replica)
   const owners = jobs.filter(({ id }) => findReplicaCopy(view, id, key) !== undefined)
@@ -312,7 +312,7 @@ export function findBackup(view: View, name: string, replica: string): JobName {
 }
 
 /** Leaves out the paths that another one contains. */
-export function outermost(names: readonly string[]): readonly string[] {
+export function keepOutermost(names: readonly string[]): readonly string[] {
   return names.filter((name) => !names.some((other) => isBelow(name, other)))
 }
 

@@ -27,10 +27,10 @@ import { argv } from '../../../model/text/shell.js'
 import { isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
-  awaitedRestores,
+  listAwaitedRestores,
   awaitsStart,
-  backupFault,
-  backupPlans,
+  findBackupFault,
+  listBackupPlans,
   isRebuilding,
   replicaData,
   type BackupPlan,
@@ -48,8 +48,8 @@ import {
 const { restic } = systemImages
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
-export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
-  const plans = backupPlans(view, skipFailing)
+export function findBackupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {
+  const plans = listBackupPlans(view, skipFailing)
   if (isRebuilding(view)) {
     const missing = plans.flatMap((plan) => missingRestore(view, plan))
     return missing.length > 0 ? missing : [awaitedTakeOver]
@@ -62,7 +62,7 @@ export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[
 }
 
 /** Warns about repositories whose old snapshots cannot be deleted. */
-export function growthWarnings(view: View): readonly Warning[] {
+export function findGrowthWarnings(view: View): readonly Warning[] {
   const names = view.backups.list().flatMap(({ repository, last }) => (last?.isAppendOnly ? repository : []))
   const text = `the backup target does not let Skep delete old backups in ${names.toSorted().join(', ')}: see "A target that refuses deletions" in docs/reference/backups.md`
   return names.length === 0 ? [] : [{ text, services: [] }]
@@ -83,7 +83,7 @@ const awaitedTakeOver: Problem = {
 }
 
 function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
-  return awaitedRestores(view, plan).map((copy) => ({
+  return listAwaitedRestores(view, plan).map((copy) => ({
     id: problemId('restore', plan.id, copy.source),
     kind: 'backup',
     text: `the swarm was restored, and all backups are paused until ${plan.id} has ${copy.source} again`,
@@ -106,7 +106,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
 function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Problem[] {
   const { id, kind, repository } = plan
   const job = view.backups.get(id)
-  const fault = backupFault(view, plan, nowMs)
+  const fault = findBackupFault(view, plan, nowMs)
   if (fault === undefined) return []
   const [subject, command] = {
     data: [`backup of ${id}`, argv('skep backup now', parseServiceName(id))] as const,
@@ -198,7 +198,7 @@ function unsavedPath(view: View, service: Service, plans: readonly BackupPlan[])
 }
 
 /** Finds a backup target whose image names a restic with known vulnerabilities. */
-export function resticWarnings(view: View): readonly Warning[] {
+export function findResticWarnings(view: View): readonly Warning[] {
   const image = getCluster(view)?.backupTarget?.image ?? ''
   const version = versionInTag(restic, image)
   if (version === undefined || !isUnsafe(restic, version)) return []

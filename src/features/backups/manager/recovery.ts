@@ -16,7 +16,14 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/store.js'
-import { endedAfter, hasRunSince, jobsUndoneBy, lastTasks, stackAround, findRerunJob } from './reruns.js'
+import {
+  endedAfter,
+  hasRunSince,
+  listJobsUndoneBy,
+  listLastTasks,
+  listStackServices,
+  findRerunJob,
+} from './reruns.js'
 
 /** A task is up once it has served for this long. A database may listen while it replays its log, and then exit. */
 const steadyMs = 3000
@@ -37,17 +44,19 @@ interface Facts extends RestoreRecovery, VolumeRestore {
  * Returns what a restored replica's application needs next, or undefined once it is up. The jobs whose work the
  * snapshot lacks, and the servers that are still down, start once each, in the order of `depends_on`.
  */
-export function nextStep(facts: Facts): NextStep | undefined {
+export function planNextStep(facts: Facts): NextStep | undefined {
   const { view, replica = '', snapshot, rerunsJobs } = facts
   const owner = serviceOfReplica(view, replica)
   if (owner === undefined) return undefined
-  const jobs = rerunsJobs ? jobsUndoneBy(view, replica, snapshot) : []
+  const jobs = rerunsJobs ? listJobsUndoneBy(view, replica, snapshot) : []
   const isDue = (service: Service) =>
     jobs.includes(service) || wasRestarted(facts, service) || tasksLeftDown(facts, service).length > 0
   const listDue = (services: readonly Service[]) =>
     services.filter(isDue).flatMap((service) => startOrder(view, service))
 
-  const dependents = stackAround(view, replica).filter((service) => startOrder(view, service).includes(owner))
+  const dependents = listStackServices(view, replica).filter((service) =>
+    startOrder(view, service).includes(owner),
+  )
   const order = new Set([
     ...listDue(startOrder(view, owner)),
     owner,
@@ -78,7 +87,7 @@ function planServer(facts: Facts, service: Service, owner: Service, hasJobs: boo
   if (tasks.some(isUp)) return undefined
 
   // Nobody waits for a server that is not meant to run, except the jobs that need the restored database.
-  const last = lastTasks(view, service).filter((task) => tasks.includes(task))
+  const last = listLastTasks(view, service).filter((task) => tasks.includes(task))
   const isIdle = last.every((task) => hasCompleted(task) && !isDesired(task))
   if (isIdle && !(isOwner && hasJobs)) return undefined
   return planWait(facts, service)
@@ -89,10 +98,10 @@ function planJob(facts: Facts, job: Service): NextStep | undefined {
   const runner = findRerunJob(view, job) ?? job
   // A deployment or another restore may already have run the job on the restored files.
   if ([job, runner].some((service) => hasRunSince(view, service, sinceMs, nowMs))) return undefined
-  const tasks = lastTasks(view, runner)
+  const tasks = listLastTasks(view, runner)
   if (wasRestarted(facts, job) || tasks.length === 0 || tasks.some(isBusy)) return planWait(facts, runner)
 
-  const unrestored = stackAround(view, replica).find((service) => awaitsRestore(view, service))
+  const unrestored = listStackServices(view, replica).find((service) => awaitsRestore(view, service))
   if (unrestored !== undefined)
     return { kind: 'wait', service: unrestored, obstacle: 'its data must be restored first' }
   return { kind: 'rerun', service: job }
@@ -106,7 +115,7 @@ function isBusy(task: Task): boolean {
 
 function planWait({ view, nowMs }: Facts, service: Service): NextStep {
   const { state, reason } = serviceState(view, service, nowMs)
-  const active = lastTasks(view, service).filter(isActiveTask)
+  const active = listLastTasks(view, service).filter(isActiveTask)
   const isStuck = ({ status, restart }: Task) =>
     Boolean(status.err) || (state === 'failing' && restart !== undefined)
   if (!active.every(isStuck)) return { kind: 'wait', service }
@@ -118,7 +127,7 @@ const wasRestarted = ({ restarted }: Facts, { spec }: Service) => restarted.incl
 /** Lists a server's tasks that have failed or were lost since the snapshot, and that its restart policy leaves down. */
 function tasksLeftDown(facts: Facts, service: Service): readonly Task[] {
   if (mustComplete(facts.view, service) || wasRestarted(facts, service)) return []
-  return lastTasks(facts.view, service).filter((task) => {
+  return listLastTasks(facts.view, service).filter((task) => {
     if (isDesired(task) || task.requested?.retry || hasCompleted(task)) return false
     return !isDead(task) || endedAfter(task, facts.snapshot)
   })

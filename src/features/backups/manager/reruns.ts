@@ -23,7 +23,7 @@ type Snapshot = VolumeRestore['snapshot']
 const suffix = 'after-restore'
 
 /** Lists the services of a replica's stack, or only its own if it has none. */
-export function stackAround(view: View, replica: string): readonly Service[] {
+export function listStackServices(view: View, replica: string): readonly Service[] {
   const owner = serviceOfReplica(view, replica)
   if (owner === undefined) return []
   const stack = getStackName(owner)
@@ -36,7 +36,7 @@ export function endedAfter(task: Task, { atMs, clusterMs }: Snapshot): boolean {
 }
 
 /** Returns each slot's newest active task, or else its newest task. */
-export function lastTasks(view: View, service: Service): readonly Task[] {
+export function listLastTasks(view: View, service: Service): readonly Task[] {
   if (service.isStopped) return []
   const last: Task[] = []
   for (const tasks of listSlots(view, service)) {
@@ -47,8 +47,8 @@ export function lastTasks(view: View, service: Service): readonly Task[] {
 }
 
 /** Lists the jobs that a replica's stack waits for, and that have finished after a snapshot. */
-export function jobsUndoneBy(view: View, replica: string, snapshot: Snapshot): readonly Service[] {
-  return stackAround(view, replica).filter((job) => {
+export function listJobsUndoneBy(view: View, replica: string, snapshot: Snapshot): readonly Service[] {
+  return listStackServices(view, replica).filter((job) => {
     if (job.cron !== undefined || !isAwaited(view, job, 'completed')) return false
     const successes = view.tasks.by('service', job.id).filter(hasCompleted)
     if (successes.length > 0) return successes.some((task) => endedAfter(task, snapshot))
@@ -59,7 +59,9 @@ export function jobsUndoneBy(view: View, replica: string, snapshot: Snapshot): r
 
 /** Whether a job has done all its work in tasks from `sinceMs` or later. Both times are cluster time. */
 export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: number): boolean {
-  const done = lastTasks(view, job).filter((task) => hasCompleted(task) && createdClusterMs(task) >= sinceMs)
+  const done = listLastTasks(view, job).filter(
+    (task) => hasCompleted(task) && createdClusterMs(task) >= sinceMs,
+  )
   return !job.isStopped && done.length >= serviceState(view, job, nowMs).desired
 }
 
@@ -82,7 +84,7 @@ export function removeRerunJob(tx: Tx, job: Service): void {
  */
 export function rerun(tx: Tx, job: Service, newId: string, parts: readonly ControlPart[]): void {
   const { id, jobStatus } = job
-  const tasks = lastTasks(tx, job)
+  const tasks = listLastTasks(tx, job)
   removeRerunJob(tx, job)
 
   const isUnproven = (task: Task) => !hasCompleted(task) || isTaskDirty(job, task, tx.nodes.get(task.nodeId))

@@ -13,9 +13,9 @@ import type { RestoreRecovery, VolumeMove, VolumeRestore } from '../../../model/
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Tx } from '../../../store/store.js'
 import { lostWritesId } from './failover-problems.js'
-import { backupFault, backupPlans, isRebuilding, requestBackup } from './plans.js'
-import { nextStep } from './recovery.js'
-import { removeRerunJob, rerun, stackAround } from './reruns.js'
+import { findBackupFault, listBackupPlans, isRebuilding, requestBackup } from './plans.js'
+import { planNextStep } from './recovery.js'
+import { removeRerunJob, rerun, listStackServices } from './reruns.js'
 import { skipForDump } from './restored-dumps.js'
 
 const recheckMs = 500
@@ -100,9 +100,10 @@ function removeRerunJobs(tx: Tx, { replica = '' }: VolumeRestore): void {
   const needed = tx.volumeMoves
     .list()
     .flatMap(({ restore, recovery }) =>
-      recovery?.step === 'starting' ? stackAround(tx, restore?.replica ?? '') : [],
+      recovery?.step === 'starting' ? listStackServices(tx, restore?.replica ?? '') : [],
     )
-  for (const service of stackAround(tx, replica)) if (!needed.includes(service)) removeRerunJob(tx, service)
+  for (const service of listStackServices(tx, replica))
+    if (!needed.includes(service)) removeRerunJob(tx, service)
 }
 
 /** Takes the next step of a recovery. @returns its new state. */
@@ -124,7 +125,7 @@ function recover(
   if (tx.volumeMoves.list().some(overrules)) return { ...now, step: 'ended' }
 
   const next =
-    step === 'starting' ? nextStep({ ...restore, ...recovery, view: tx, nowMs: tx.clusterMs }) : undefined
+    step === 'starting' ? planNextStep({ ...restore, ...recovery, view: tx, nowMs: tx.clusterMs }) : undefined
   if (next !== undefined) {
     const awaited = next.service.spec.Name
     if (next.kind === 'wait') return { ...now, awaited, ...(next.obstacle && { obstacle: next.obstacle }) }
@@ -138,7 +139,7 @@ function recover(
     return { ...now, awaited, restarted: [...restarted, awaited] }
   }
 
-  const backup = backupPlans(tx, skipFailing).find(({ id }) => id === restore.replica)
+  const backup = listBackupPlans(tx, skipFailing).find(({ id }) => id === restore.replica)
   if (backup === undefined || isDump) return { ...now, step: 'ended' }
   if (isRebuilding(tx)) return { ...now, step: 'deferred' }
   if (step !== 'saving') {
@@ -148,6 +149,6 @@ function recover(
     return { ...now, step: 'saving' }
   }
   if ((tx.backups.get(backup.id)?.last?.snapshot?.clusterMs ?? 0) >= sinceMs) return { ...now, step: 'ended' }
-  const obstacle = backupFault(tx, backup, tx.clusterMs)
+  const obstacle = findBackupFault(tx, backup, tx.clusterMs)
   return obstacle === undefined ? now : { ...now, step: 'ended', obstacle }
 }

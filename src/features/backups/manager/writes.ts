@@ -35,18 +35,18 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { restoredNamePattern } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
-  backupPlans,
+  listBackupPlans,
   checkTakeOver,
   isRebuilding,
   findMount,
-  outermost,
+  keepOutermost,
   rebuildingText,
   replicaData,
   requestBackup,
-  requiredTarget,
+  requireTarget,
   swarmPlan,
 } from './plans.js'
-import { jobsUndoneBy } from './reruns.js'
+import { listJobsUndoneBy } from './reruns.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 
 type RestoreArgs = WriteArgs<'restoreVolume'>
@@ -85,8 +85,8 @@ function takeOver(tx: Tx): void {
 }
 
 export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): { ids: string[] } {
-  requiredTarget(tx)
-  const all = backupPlans(tx)
+  requireTarget(tx)
+  const all = listBackupPlans(tx)
   if (isRebuilding(tx)) throw wrongState(rebuildingText)
   const named = all.filter(({ id, kind }) => {
     const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
@@ -166,12 +166,12 @@ export function planRestore(
     .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
   const volumes = as === '' ? [...new Set([...names, ...below.map((copy) => copy.source)])] : [as]
   for (const name of volumes) mustNotBeMoving(view, name)
-  const sources = outermost(names).map((name) => ({
+  const sources = keepOutermost(names).map((name) => ({
     name: as || name,
     path: snapshotPath(parseVolumeName(name)),
     labels: labelsOfPlainVolume(view, replica, as || name),
   }))
-  const jobs = jobsUndoneBy(view, replica, snapshot).map(({ spec }) => spec.Name)
+  const jobs = listJobsUndoneBy(view, replica, snapshot).map(({ spec }) => spec.Name)
   const successor = {
     replica,
     names,
@@ -260,7 +260,7 @@ export function listRestoreAttempts(view: View, { nodeId, source }: LocalVolume)
 }
 
 /** Lists the nodes that could take a replica and its data. Some may be reconnecting. */
-export function fittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
+export function listFittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
   const constraints = parseStoredConstraints(specOfReplica(view, replica)?.TaskTemplate?.Placement)
   return view.nodes
     .list()
@@ -287,7 +287,7 @@ function chooseNode(
 ): Node {
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
-  const all = fittingNodes(view, replica, names).filter(acceptsTasks)
+  const all = listFittingNodes(view, replica, names).filter(acceptsTasks)
   const failedOn = [
     ...Object.keys(view.backups.get(replica)?.unfitNodes ?? {}),
     ...(used ? listRestoreAttempts(view, used) : []).flatMap(({ state, to }) =>

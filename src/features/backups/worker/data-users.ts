@@ -7,7 +7,7 @@ export function usesData(task: AssignedTask, keys: readonly string[]): boolean {
   return listTaskMounts(task).some((mount) => !readsPath(mount) && keys.includes(volumeKey(mount)))
 }
 
-export function dataUsers(tasks: Iterable<TaskManager>, keys: readonly string[]): readonly TaskManager[] {
+export function listDataUsers(tasks: Iterable<TaskManager>, keys: readonly string[]): readonly TaskManager[] {
   return [...tasks].filter(({ task }) => usesData(task, keys))
 }
 

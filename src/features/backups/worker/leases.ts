@@ -10,7 +10,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { WorkerContext } from '../../../worker/agent/part.js'
 import { LeasesSchema, renewLeasesCall, type Lease } from '../calls.js'
 import type { Alarm, NamedAlarms, Watchdog } from './alarms.js'
-import { listContainerIds, dataUsers, usesData } from './data-users.js'
+import { listContainerIds, listDataUsers, usesData } from './data-users.js'
 
 /**
  * Deadlines as fractions of a lease's `delayMs`, counted from the last renewal. skepd stops the tasks at `stop`, and
@@ -104,7 +104,7 @@ export class Leases {
   #expire(key: string): void {
     const { env, tasks } = this.#context
     env.log.warn({ data: key }, 'the leader has not renewed a lease; stopping the tasks that use its data')
-    for (const user of dataUsers(tasks(), [key]))
+    for (const user of listDataUsers(tasks(), [key]))
       if (user.status.state >= TaskState.Starting) user.stop(expiredText)
   }
 
@@ -126,7 +126,7 @@ export class Leases {
     const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
     // The data may have failed over to another node, and the assignments that say so may not have arrived yet.
     const doubted = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
-    for (const user of dataUsers(tasks(), doubted))
+    for (const user of listDataUsers(tasks(), doubted))
       if (user.status.state < TaskState.Running) user.stop(expiredText)
     for (const { key } of this.#active) this.#queue.forget(key)
     for (const { key, sinceMs, delayMs } of leases)
@@ -143,7 +143,7 @@ export class Leases {
   #buildAlarms(leases: readonly ActiveLease[]): NamedAlarms {
     const buildAlarm = ({ key, sinceMs, delayMs }: ActiveLease): Alarm => ({
       action: 'kill',
-      containerIds: listContainerIds(dataUsers(this.#context.tasks(), [key])),
+      containerIds: listContainerIds(listDataUsers(this.#context.tasks(), [key])),
       atMs: sinceMs + fractions.kill * delayMs,
     })
     return Object.fromEntries(leases.map((lease) => [lease.key, buildAlarm(lease)]))

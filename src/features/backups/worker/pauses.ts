@@ -14,7 +14,7 @@ import type { WorkerContext } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { PauseRequest } from '../calls.js'
 import type { Watchdog } from './alarms.js'
-import { listContainerIds, dataUsers, usesData } from './data-users.js'
+import { listContainerIds, listDataUsers, usesData } from './data-users.js'
 import type { Freezer } from './freezer.js'
 
 const pollMs = 100
@@ -102,7 +102,7 @@ export class Pauses {
     const isBusy = ({ task, status }: TaskManager) =>
       status.state === TaskState.Starting || (isRunning({ status }) && !isDesired(task)) || this.covers(task)
     for (const untilMs = env.monotonicMs() + maxWaitMs; ; await sleep(env, pollMs, signal)) {
-      const users = dataUsers(tasks(), request.keys)
+      const users = listDataUsers(tasks(), request.keys)
       const busy = users.find(isBusy)
       if (busy === undefined) {
         this.#current.add(request)

@@ -21,7 +21,7 @@ const takeOverMs = csiTimeoutMs + 5000
 const removalMs = 30_000
 
 /** Creates, attaches, releases and deletes cluster volumes, with one call at a time for each volume. See DESIGN.md. */
-export function csiLoop(access: CsiAccess): LoopFactory {
+export function createCsiLoop(access: CsiAccess): LoopFactory {
   return ({ env, store, newQueue }) => {
     /** IDs of the volumes that may need a CSI call. */
     const queue = newQueue()

@@ -1,10 +1,10 @@
 import type { ManagerPart } from '../../../manager/part.js'
-import { csiLoop } from './csi-loop.js'
-import { clusterVolumeProblems, unconfirmedVolumeProblems } from './problems.js'
+import { createCsiLoop } from './csi-loop.js'
+import { findClusterVolumeProblems, findUnconfirmedVolumeProblems } from './problems.js'
 
 export const csiOnManager: ManagerPart = {
-  loops: ({ nodeId, getCallee }) => [csiLoop({ ownNodeId: nodeId, getCallee })],
+  loops: ({ nodeId, getCallee }) => [createCsiLoop({ ownNodeId: nodeId, getCallee })],
   findInSwarm: ({ view }) => ({
-    problems: [...clusterVolumeProblems(view), ...unconfirmedVolumeProblems(view)],
+    problems: [...findClusterVolumeProblems(view), ...findUnconfirmedVolumeProblems(view)],
   }),
 }

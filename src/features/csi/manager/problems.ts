@@ -9,7 +9,7 @@ import type { View } from '../../../store/schema.js'
  * Finds the cluster volumes that their plugin cannot create or delete. The user's command has already returned, so only
  * the status can report that.
  */
-export function clusterVolumeProblems(view: View): readonly Problem[] {
+export function findClusterVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
     if (error === undefined) return []
     const verb = pendingDelete === true ? 'delete' : 'create'
@@ -24,7 +24,7 @@ export function clusterVolumeProblems(view: View): readonly Problem[] {
 }
 
 /** Finds the cluster volumes that no task may mount, because a restore or recovery has lost track of them. */
-export function unconfirmedVolumeProblems(view: View): readonly Problem[] {
+export function findUnconfirmedVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
     const { Name, Availability } = volume.spec
     const { text, failed } = findUncertainty(view, volume) ?? {}

@@ -25,7 +25,7 @@ import {
 import type { NetworkSpec, ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
-import { trustRemedy, trustFaults } from './site-clients.js'
+import { trustRemedy, findTrustFaults } from './site-clients.js'
 import { checkProxyMemory } from './site-memory.js'
 import { checkProtectedWildcards, checkSeesClients, checkSiteSettings } from './site-settings.js'
 
@@ -66,7 +66,7 @@ export function admitSite(tx: Tx, service: Service, before: ServiceSpec = {}): v
 }
 
 /** Returns the services whose certificate or passwords are in a secret. */
-export function sitesWithSecret(view: View, name: string): readonly Service[] {
+export function listSitesWithSecret(view: View, name: string): readonly Service[] {
   const usesIt = ({ Labels }: ServiceSpec) =>
     siteSecrets(Labels).some((secret) => secret.name.toLowerCase() === name.toLowerCase())
   return view.services.list().filter((service) => siteSpecs(view, service).some(usesIt))
@@ -101,8 +101,8 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
  * block an update of the image.
  */
 function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
-  const known = trustFaults(view, before)
-  const fault = trustFaults(view, proxy).find((fault) => !known.includes(fault))
+  const known = findTrustFaults(view, before)
+  const fault = findTrustFaults(view, proxy).find((fault) => !known.includes(fault))
   if (fault !== undefined) throw badRequest(`${fault}. ${trustRemedy}`)
 }
 

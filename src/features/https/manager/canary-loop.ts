@@ -11,7 +11,7 @@ import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { unevenWeights } from '../uneven-weights.js'
-import { proxyNodes } from './proxy-state.js'
+import { listProxyNodes } from './proxy-state.js'
 import { askProxy } from './traffic.js'
 import { Trial, type TrialFacts } from './trial.js'
 
@@ -21,7 +21,7 @@ const pollMs = 500
  * Control loop that judges a canary by its traffic. The counts are only in memory, so a new leader starts each
  * comparison again.
  */
-export function canaryLoop(getCallee: CalleeOf): LoopFactory {
+export function createCanaryLoop(getCallee: CalleeOf): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const { view } = store
     const queue = newQueue()
@@ -73,7 +73,7 @@ export function canaryLoop(getCallee: CalleeOf): LoopFactory {
         queue.take()
         if (trials.size === 0) return
         queue.addAfter(wholeCluster, pollMs)
-        for (const node of proxyNodes(view))
+        for (const node of listProxyNodes(view))
           if (!queue.isRunning(node.id)) queue.run(node.id, () => poll(node))
         for (const [id, trial] of trials) await work.tryKey(queue, id, () => judge(id, trial))
       },

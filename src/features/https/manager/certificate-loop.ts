@@ -4,7 +4,7 @@ import { liveReleases } from '../../../model/services/releases.js'
 import { isProxy, sitePrefixes } from '../../../model/services/sites.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { hasServingProxy, orderedHosts } from './proxy-state.js'
-import { getAcmeSettings, nextStep } from './plan.js'
+import { getAcmeSettings, planNextStep } from './plan.js'
 import { steps } from './steps.js'
 
 /** Limits how many steps begin in `pacingMs`, so that hundreds of new names do not flood the authority. */
@@ -14,7 +14,7 @@ const pacingMs = 2000
 const maxTimerMs = 600_000
 
 /** Control loop that obtains and renews the certificates of sites. Its keys are host names. */
-export function certificateLoop(web: Web): LoopFactory {
+export function createCertificateLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const hosts = newQueue()
@@ -28,7 +28,7 @@ export function certificateLoop(web: Web): LoopFactory {
       const certificate = view.certificates.get(host)
       if (certificate === undefined && !isWanted) return hosts.forget(host)
       const settings = getAcmeSettings(existingCluster(view))
-      const { kind, atMs } = nextStep(certificate ?? {}, isWanted, settings, env.nowMs())
+      const { kind, atMs } = planNextStep(certificate ?? {}, isWanted, settings, env.nowMs())
       if (atMs > env.nowMs()) hosts.addAfter(host, Math.min(atMs - env.nowMs(), maxTimerMs))
       else if (hosts.startedWithin(pacingMs) >= maxStarts) hosts.addAfter(host, pacingMs)
       else if (kind !== 'order' || hasServingProxy(view))

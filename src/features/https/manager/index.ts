@@ -1,51 +1,55 @@
 import type { ManagerPart } from '../../../manager/part.js'
-import { admitSite, sitesWithSecret } from './admit-site.js'
-import { canaryLoop } from './canary-loop.js'
-import { certificateLoop } from './certificate-loop.js'
+import { admitSite, listSitesWithSecret } from './admit-site.js'
+import { createCanaryLoop } from './canary-loop.js'
+import { createCertificateLoop } from './certificate-loop.js'
 import { siteKeyPart } from './keys.js'
-import { missingProtections, trustedNodes } from './open-sites.js'
-import { outageLoop } from './outage-loop.js'
+import { findMissingProtections, findTrustedNodes } from './open-sites.js'
+import { createOutageLoop } from './outage-loop.js'
 import {
-  outageProblems,
-  proxyProblems,
-  sharedHostWarnings,
-  siteProblems,
-  siteStates,
-  proxyWarnings,
+  findOutageProblems,
+  findProxyProblems,
+  findSharedHostWarnings,
+  findSiteProblems,
+  listSiteStates,
+  findProxyWarnings,
 } from './problems.js'
-import { retirementLoop } from './retirement-loop.js'
-import { siteCheck } from './site-check.js'
+import { createRetirementLoop } from './retirement-loop.js'
+import { createSiteCheck } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
 import { listAccessRuleWarnings } from './access-rules.js'
 import { readTraffic } from './traffic.js'
 
 export const httpsOnManager: ManagerPart = {
   loops: ({ web, getCallee }) => [
-    certificateLoop(web),
-    retirementLoop(web),
-    canaryLoop(getCallee),
-    outageLoop(getCallee),
+    createCertificateLoop(web),
+    createRetirementLoop(web),
+    createCanaryLoop(getCallee),
+    createOutageLoop(getCallee),
   ],
   admitService: admitSite,
-  secretUsers: sitesWithSecret,
+  secretUsers: listSitesWithSecret,
   updateWarnings: listAccessRuleWarnings,
-  deploymentCheck: siteCheck,
+  deploymentCheck: createSiteCheck,
   readTraffic,
   siteSource: (view, tryKey) => new SiteFeed(view, tryKey),
   findInSwarm: (facts) => ({
-    problems: [...proxyProblems(facts.view), ...missingProtections(facts), ...trustedNodes(facts.view)],
+    problems: [
+      ...findProxyProblems(facts.view),
+      ...findMissingProtections(facts),
+      ...findTrustedNodes(facts.view),
+    ],
   }),
   findInService(facts, service) {
-    const { problems, warnings } = siteProblems(facts, service)
+    const { problems, warnings } = findSiteProblems(facts, service)
     return {
-      problems: [...problems, ...outageProblems(service)],
+      problems: [...problems, ...findOutageProblems(service)],
       warnings: [
         ...warnings,
-        ...proxyWarnings(facts.view, service),
-        ...sharedHostWarnings(facts.view, service),
+        ...findProxyWarnings(facts.view, service),
+        ...findSharedHostWarnings(facts.view, service),
       ],
     }
   },
-  siteStates,
+  siteStates: listSiteStates,
   ...siteKeyPart,
 }

@@ -5,14 +5,14 @@ import { existingCluster } from '../../../model/cluster/cluster-of.js'
 import type { Cluster } from '../../../model/objects.js'
 import { formatTime } from '../../../model/text/time.js'
 import type { Patch } from '../../../store/action.js'
-import { getAcmeSettings, isRetired, retiredAccounts, retiredChains } from './plan.js'
-import { hasServingProxy, laggingProxies } from './proxy-state.js'
+import { getAcmeSettings, isRetired, listRetiredAccounts, retiredChains } from './plan.js'
+import { hasServingProxy, listLaggingProxies } from './proxy-state.js'
 
 const acmeAccount: KeyFinder = ({ view, cluster }) => {
   if (cluster.acmeKeyPem === undefined) return undefined
   const { directory } = getAcmeSettings(cluster)
   const { acmeAccounts: accounts = [] } = cluster
-  const retired = retiredAccounts(cluster)
+  const retired = listRetiredAccounts(cluster)
   const own = accounts.findLast(
     (account) => account.directory === directory && !retired.includes(account),
   )?.url
@@ -47,7 +47,7 @@ const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
     .filter(({ issued }) => issued !== undefined && isRetired(issued, settings) && issued.notAfterMs > nowMs)
     .map(({ id, failure }) => withReason(`${id} needs a new certificate`, noProxy ?? failure?.text))
   const chains = retiredChains(view, nowMs)
-  const lag = laggingProxies(view).length > 0 ? "a proxy lacks the new one: see 'skep status'" : undefined
+  const lag = listLaggingProxies(view).length > 0 ? "a proxy lacks the new one: see 'skep status'" : undefined
   const unrevoked = chains
     .filter(({ failure }) => !failure?.isFinal)
     .map(({ host, failure }) =>

@@ -17,7 +17,7 @@ const noIpv6 = /ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT/
  * Fetches a test challenge through every address of a host name, as the certificate authority may.
  * @returns why the authority's validation could fail, or undefined if each address leads to a proxy of this swarm.
  */
-export async function nameProblem(
+export async function checkHostName(
   { env, web }: { readonly env: Env; readonly web: Web },
   host: string,
   thumbprint: string,

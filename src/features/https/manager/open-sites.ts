@@ -3,22 +3,22 @@ import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { getHostname, type Node } from '../../../model/objects.js'
 import type { View } from '../../../store/schema.js'
-import { protectionsOf } from './proxy-state.js'
-import { trustRemedy, trustFaults } from './site-clients.js'
+import { hashAccessRules } from './proxy-state.js'
+import { trustRemedy, findTrustFaults } from './site-clients.js'
 import { listAccessRules } from '../../../model/services/sites.js'
 import { loadedProxies } from './access-rules.js'
 
 const ruleNames = { allow: 'allow list', auth: 'passwords' }
 
 /** Finds the nodes whose proxy may still serve a site without its current protection. */
-export function missingProtections({
+export function findMissingProtections({
   view: own,
   wholeView: view = own,
 }: Pick<ProblemFacts, 'view' | 'wholeView'>): readonly Problem[] {
   const proxies = loadedProxies(view)
   return own.services.by('http', 'site').flatMap((service) => {
     const { Name: name, Labels } = service.spec
-    const wanted = [...protectionsOf(view, service)].filter(([rule]) =>
+    const wanted = [...hashAccessRules(view, service)].filter(([rule]) =>
       listAccessRules(Labels).includes(rule),
     )
     return wanted.flatMap(([rule, hash]) => {
@@ -46,9 +46,9 @@ function suggestRemedies(view: View, node: Node): readonly Remedy[] {
 }
 
 /** Finds the nodes whose new address lies in a subnet that a proxy trusts. */
-export function trustedNodes(view: View): readonly Problem[] {
+export function findTrustedNodes(view: View): readonly Problem[] {
   return view.services.by('http', 'proxy').flatMap(({ id, spec }) =>
-    trustFaults(view, spec).map((fault) => ({
+    findTrustFaults(view, spec).map((fault) => ({
       id: problemId('trust', id, fault),
       kind: 'site',
       text: `${spec.Name}: ${fault}`,

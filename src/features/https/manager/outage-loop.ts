@@ -19,7 +19,7 @@ const probesAtOnce = 4
  * Control loop that keeps `Service.workingUrls` and `Service.outage`. It probes a site only until each route has
  * worked, and while the site fails.
  */
-export function outageLoop(getCallee: CalleeOf): LoopFactory {
+export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
   return ({ store, newQueue, readEach }) => {
     const { view, clock } = store
     const polls = newQueue()

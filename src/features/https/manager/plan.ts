@@ -61,7 +61,7 @@ interface Step {
  * @param isWanted whether a service needs the certificate. Unwanted ones are kept, because ordering one again counts
  * against the authority's rate limits.
  */
-export function nextStep(
+export function planNextStep(
   { issued, failure, former = [] }: Progress,
   isWanted: boolean,
   settings: AcmeSettings,
@@ -92,7 +92,7 @@ export function nextStep(
 export const failureText = (text: string): string => printable(text.slice(0, maxFailureLength), ' ')
 
 /** Counts a failed attempt, and chooses the time of the next one. Changed settings start the count again. */
-export function afterFailure(
+export function recordFailure(
   last: OrderFailure | undefined,
   {
     cause,
@@ -121,7 +121,7 @@ export function afterFailure(
 }
 
 /** Lists the accounts of replaced keys that are not closed yet. */
-export function retiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster): readonly AcmeAccount[] {
+export function listRetiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster): readonly AcmeAccount[] {
   return acmeAccounts.filter(({ keyPem }) => keyPem !== acmeKeyPem)
 }
 

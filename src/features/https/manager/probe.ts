@@ -9,7 +9,7 @@ import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { probeCall, type ProxyResponse } from '../calls.js'
 import { failureText } from './plan.js'
-import { proxyNodes } from './proxy-state.js'
+import { listProxyNodes } from './proxy-state.js'
 
 /** The result of a request for one route. Its `fault` names the proxy. */
 export type ProbeResponse = ProxyResponse & { readonly url: string }
@@ -49,7 +49,7 @@ export async function probe(
     }
   }
 
-  const results = await Promise.all(proxyNodes(view).slice(0, maxProxies).map(ask))
+  const results = await Promise.all(listProxyNodes(view).slice(0, maxProxies).map(ask))
   const responses = results.filter((response) => response !== undefined)
   if (responses.length === 0) return { fault: lastError, url }
   const worst = responses.find(({ fault }) => fault) ?? responses.find(isError) ?? responses[0]

@@ -45,7 +45,7 @@ import { formatTime } from '../../../model/text/time.js'
 import type { View } from '../../../store/schema.js'
 import { isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 import { outageId } from './outage.js'
-import { hasServingProxy, proxyTasks } from './proxy-state.js'
+import { hasServingProxy, listProxyTasks } from './proxy-state.js'
 import { siteUsers } from './access-rules.js'
 
 /**
@@ -62,7 +62,7 @@ const maxNoticeMs = 21 * 24 * 3600_000
 
 type SiteFacts = Pick<ProblemFacts, 'view' | 'wholeView' | 'unixMs'>
 
-export function siteStates(
+export function listSiteStates(
   { view: own, wholeView: view = own, unixMs }: SiteFacts,
   service: Service,
 ): readonly SiteState[] {
@@ -146,13 +146,13 @@ const validity = (expiresAtMs: number, unixMs: number) =>
 const timeText = (unixMs: number) => formatTime(unixMs - (unixMs % 1000))
 
 /** Finds the host names of a service that are not served, lack a certificate, or will lack one. */
-export function siteProblems(
+export function findSiteProblems(
   facts: SiteFacts,
   service: Service,
 ): { problems: Problem[]; warnings: Warning[] } {
   const { Name: name } = service.spec
-  const found: ReturnType<typeof siteProblems> = { problems: [], warnings: [] }
-  const byHost = new Map(siteStates(facts, service).map((state) => [state.host, state]))
+  const found: ReturnType<typeof findSiteProblems> = { problems: [], warnings: [] }
+  const byHost = new Map(listSiteStates(facts, service).map((state) => [state.host, state]))
   for (const [host, { certificate, expiresAtMs, failure }] of byHost) {
     if (failure === undefined) continue
     const { cause, isUrgent } = failure
@@ -179,7 +179,7 @@ export function siteProblems(
 }
 
 /** Finds the host names that a service shares with a stack whose deployers may serve there. */
-export function sharedHostWarnings(view: View, service: Service): readonly Warning[] {
+export function findSharedHostWarnings(view: View, service: Service): readonly Warning[] {
   const listHosts = ({ spec }: Service) => sitePrefixes(spec.Labels).map(({ host }) => host)
   const { Name: name } = service.spec
   return [...new Set(listHosts(service))].flatMap((host) =>
@@ -231,7 +231,7 @@ function suggestRemedies(
   return byCause[cause]
 }
 
-export function outageProblems(service: Service): readonly Problem[] {
+export function findOutageProblems(service: Service): readonly Problem[] {
   const {
     id,
     outage,
@@ -251,10 +251,10 @@ export function outageProblems(service: Service): readonly Problem[] {
 }
 
 /** Finds the proxies that do not work, and the nodes that cannot forward requests to a proxy. */
-export function proxyProblems(view: View): readonly Problem[] {
+export function findProxyProblems(view: View): readonly Problem[] {
   // A paused container has an error, which its service's state shows with the remedy.
   const hangs = ({ status }: Task) => status.proxy?.frozen === true && status.err === undefined
-  return proxyTasks(view)
+  return listProxyTasks(view)
     .filter((task) => servesAsDesired(task) && (isPortless(task) || hangs(task)))
     .map(({ id, nodeId = '', status, serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
@@ -277,7 +277,10 @@ const { traefik } = systemImages
  * Finds a proxy whose tasks run a Traefik with known vulnerabilities. The version that a node reports takes precedence
  * over the image's tag.
  */
-export function proxyWarnings(view: View, { id, spec: { Name: name, Labels } }: Service): readonly Warning[] {
+export function findProxyWarnings(
+  view: View,
+  { id, spec: { Name: name, Labels } }: Service,
+): readonly Warning[] {
   if (!isProxy(Labels)) return []
   for (const { spec, status } of view.tasks.by('service', id).filter(isRunning)) {
     const image = spec.ContainerSpec?.Image ?? ''

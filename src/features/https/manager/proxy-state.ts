@@ -23,27 +23,27 @@ import { isPortless, servesAsDesired } from '../../../model/tasks/task-predicate
 import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
-import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
+import { listNodeAddresses, listTrustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
 import { listSatisfiedRules, siteUsers, getAllowList } from './access-rules.js'
 import { noBoundary } from '../../../env/error-boundary.js'
 
-export function proxyTasks(view: View): readonly Task[] {
+export function listProxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
 }
 
-export const hasServingProxy = (view: View): boolean => proxyTasks(view).some(servesAsDesired)
+export const hasServingProxy = (view: View): boolean => listProxyTasks(view).some(servesAsDesired)
 
 /** Lists the proxies that may have old routes: their node is not ready, or they have not loaded the newest ones. */
-export function laggingProxies(view: View): readonly Task[] {
-  return proxyTasks(view)
+export function listLaggingProxies(view: View): readonly Task[] {
+  return listProxyTasks(view)
     .filter(servesAsDesired)
     .filter((task) => isPortless(task) || view.nodes.get(task.nodeId)?.status.state !== 'ready')
 }
 
 /** Lists the nodes that are ready, and on which a proxy serves. */
-export function proxyNodes(view: View): readonly Node[] {
+export function listProxyNodes(view: View): readonly Node[] {
   const nodes = new Set<Node>()
-  for (const task of proxyTasks(view).filter(servesAsDesired)) {
+  for (const task of listProxyTasks(view).filter(servesAsDesired)) {
     const node = view.nodes.get(task.nodeId)
     if (node?.status.state === 'ready') nodes.add(node)
   }
@@ -97,7 +97,7 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
 }
 
 /** Returns a hash for each access rule of a site. It changes with the rule's value and with the site's routes. */
-export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessRule, string> {
+export function hashAccessRules(view: View, service: Service): ReadonlyMap<AccessRule, string> {
   const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
   const routes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)
   routes.sort()
@@ -113,7 +113,7 @@ export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessR
 
 /** Returns the routes and certificates for the nodes with a proxy. */
 export function collectSites(view: View, tryKey = noBoundary): Sites {
-  const nodes = nodeAddresses(view)
+  const nodes = listNodeAddresses(view)
   const services: ServedSite[] = []
   const protections: string[] = []
   const certificates = new Set<ChainAndKey>()
@@ -126,14 +126,14 @@ export function collectSites(view: View, tryKey = noBoundary): Sites {
     const site = tryKey(service.id, () => servedSite(view, service, nodes))
     services.push(site ?? closedSite(summarizeService(service)))
 
-    const hashes = tryKey(service.id, () => protectionsOf(view, service))
+    const hashes = tryKey(service.id, () => hashAccessRules(view, service))
     if (hashes !== undefined) protections.push(...hashes.values())
   }
 
   const accountKeyPem = getCluster(view)?.acmeKeyPem
   return {
     services,
-    trusted: withoutNodes(trustedSubnets(view), nodes),
+    trusted: withoutNodes(listTrustedSubnets(view), nodes),
     protections: protections.slice(0, maxProtections),
     certificates: [...certificates].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
     thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),

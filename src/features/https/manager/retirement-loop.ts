@@ -6,8 +6,8 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
-import { laggingProxies } from './proxy-state.js'
-import { failureText, retiredAccounts, retiredChains } from './plan.js'
+import { listLaggingProxies } from './proxy-state.js'
+import { failureText, listRetiredAccounts, retiredChains } from './plan.js'
 
 const backoff = { firstMs: 2000, maxMs: 60_000 }
 /** The wait for proxies to load new certificates. It is long enough for a node to report a proxy that has not. */
@@ -26,7 +26,7 @@ interface Context {
 const jobs = { accounts: closeAccounts, certificates: revokeCertificates }
 
 /** Control loop that closes the ACME accounts of replaced keys, and revokes their certificates. */
-export function retirementLoop(web: Web): LoopFactory {
+export function createRetirementLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue(backoff)
     const addAll = () => Object.keys(jobs).forEach((name) => queue.add(name))
@@ -55,7 +55,7 @@ export function retirementLoop(web: Web): LoopFactory {
 
 async function closeAccounts(context: Context): Promise<boolean> {
   const { env, store } = context
-  for (const account of retiredAccounts(existingCluster(store.view))) {
+  for (const account of listRetiredAccounts(existingCluster(store.view))) {
     const { failure: last, url, directory, keyPem } = account
     const isOver = last !== undefined && env.nowMs() - last.sinceMs > giveUpMs
     if (last?.isFinal && !isOver) continue
@@ -71,7 +71,7 @@ async function closeAccounts(context: Context): Promise<boolean> {
       tx.update('clusters', id, { acmeAccounts })
     })
   }
-  return retiredAccounts(existingCluster(store.view)).every(({ failure }) => failure?.isFinal)
+  return listRetiredAccounts(existingCluster(store.view)).every(({ failure }) => failure?.isFinal)
 }
 
 /** Deactivates an ACME account. Changing its key would not be enough, because an attacker may have open orders. */
@@ -93,7 +93,7 @@ async function revokeCertificates(context: Context): Promise<boolean> {
   if (chains.length === 0) return true
   // A client may refuse a revoked certificate, so all proxies must have its replacement first.
   await sleep(env, loadMs, signal)
-  if (laggingProxies(store.view).length > 0) return false
+  if (listLaggingProxies(store.view).length > 0) return false
   for (const { host, ...chain } of chains) {
     const failure = await attempt(
       context,

@@ -12,7 +12,7 @@ import {
 } from '../../../model/services/sites.js'
 import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
-import { siteStates } from './problems.js'
+import { listSiteStates } from './problems.js'
 
 /** How long a site may respond only with errors before its release has failed. Its visitors get those errors too. */
 const errorsMs = 15_000
@@ -22,7 +22,7 @@ const errorsMs = 15_000
  * too, because a change to their database can break them. A site that is only unavailable has not failed, and has no
  * deadline.
  */
-export function siteCheck({
+export function createSiteCheck({
   env,
   store,
   getCallee,
@@ -34,7 +34,7 @@ export function siteCheck({
   /** Skips routes without tasks or without a proxy, because the status already reports those. */
   async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly ProbeResponse[]> {
     const { Labels } = service.spec
-    const served = siteStates({ view, unixMs: env.nowMs() }, service)
+    const served = listSiteStates({ view, unixMs: env.nowMs() }, service)
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
       .map(({ url }) => url)
     const responses = []

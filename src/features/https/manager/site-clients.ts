@@ -25,7 +25,7 @@ export interface NodeAddress extends IpAddress {
 }
 
 /** Lists the addresses of all nodes. The list keeps its identity until a node changes, so it can be a cache key. */
-export function nodeAddresses(view: View): readonly NodeAddress[] {
+export function listNodeAddresses(view: View): readonly NodeAddress[] {
   const [first, ...others] = view.nodes.unsorted()
   return first === undefined ? [] : parseNodeAddresses(first, ...others)
 }
@@ -80,14 +80,14 @@ function trustedBy({ TaskTemplate: task }: ServiceSpec, setting: string): readon
 }
 
 /** Lists the subnets whose `X-Forwarded-For` the proxies believe. */
-export const trustedSubnets = (view: View): readonly string[] =>
+export const listTrustedSubnets = (view: View): readonly string[] =>
   view.services.by('http', 'proxy').flatMap(({ spec }) => trustedBy(spec, 'forwardedheaders'))
 
 export const trustRemedy =
   "List only the balancers' addresses. If a balancer runs on a node, add that address by itself"
 
 /** Describes each trusted subnet of a proxy that includes a node's address, unless that address is listed by itself. */
-export function trustFaults(view: View, proxy: ServiceSpec): readonly string[] {
+export function findTrustFaults(view: View, proxy: ServiceSpec): readonly string[] {
   const faults: string[] = []
   for (const [setting, option] of Object.entries(trustOptions)) {
     const trusted = parseAll(trustedBy(proxy, setting))
@@ -95,7 +95,7 @@ export function trustFaults(view: View, proxy: ServiceSpec): readonly string[] {
       trusted.some((subnet) => isOneAddress(subnet) && isInSubnet(subnet, address))
 
     for (const subnet of trusted) {
-      const included = nodeAddresses(view).find(
+      const included = listNodeAddresses(view).find(
         (address) => isInSubnet(subnet, address) && !isListed(address),
       )
       if (included === undefined) continue

@@ -5,7 +5,7 @@ import { wholeCluster } from '../../../manager/loop/loop.js'
 import { listAccessRules, isProxy, joinsProxyNetwork, type Sites } from '../../../model/services/sites.js'
 import { isDesired, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
-import { proxyTasks, collectSites } from './proxy-state.js'
+import { listProxyTasks, collectSites } from './proxy-state.js'
 
 /** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
 export class SiteFeed implements SiteSource {
@@ -28,7 +28,7 @@ export class SiteFeed implements SiteSource {
 
   invalidate(): readonly string[] {
     this.#isStale = true
-    return proxyTasks(this.#view).flatMap(({ nodeId }) => nodeId ?? [])
+    return listProxyTasks(this.#view).flatMap(({ nodeId }) => nodeId ?? [])
   }
 
   of(nodeId: string, sent: Sites | undefined): Sites | undefined {

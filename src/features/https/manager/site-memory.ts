@@ -19,7 +19,7 @@ import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { byteText } from '../../../model/text/units.js'
 import type { View } from '../../../store/store.js'
-import { nodeAddresses, trustedSubnets, withoutNodes } from './site-clients.js'
+import { listNodeAddresses, listTrustedSubnets, withoutNodes } from './site-clients.js'
 import { getNewestAccessRules } from './access-rules.js'
 
 /** The fractions of a proxy's memory for routes. The rest is for requests. */
@@ -50,9 +50,9 @@ const spellingBytes = ({ path }: UrlPrefix) => 4 * bytesPer.router + path.length
  * creates.
  */
 export function createFootprintEstimator(view: View): (site: Service) => Footprint {
-  const nodes = nodeAddresses(view)
+  const nodes = listNodeAddresses(view)
   const nodeCount = view.nodes.unsorted().length
-  const trusted = withoutNodes(trustedSubnets(view), nodes).length
+  const trusted = withoutNodes(listTrustedSubnets(view), nodes).length
   return (site) => {
     const { Labels, Mode: mode } = site.spec
     const { allow, users } = getNewestAccessRules(view, site)

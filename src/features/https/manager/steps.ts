@@ -9,8 +9,8 @@ import { errorText } from '../../../model/errors.js'
 import type { AcmeAccount, HostCertificate, IssuedChain } from '../../../model/objects.js'
 import type { Patch } from '../../../store/action.js'
 import type { Store } from '../../../store/store.js'
-import { nameProblem } from './name-check.js'
-import { afterFailure, isRetired, type AcmeSettings } from './plan.js'
+import { checkHostName } from './name-check.js'
+import { recordFailure, isRetired, type AcmeSettings } from './plan.js'
 
 /**
  * How long the proxies get to load a new route. Before that, a failed check does not count, and no order begins without
@@ -134,7 +134,7 @@ async function awaitName(context: StepContext, thumbprint: string): Promise<stri
   if (!settings.checksNames) return sleep(env, settleMs, signal).then(() => undefined)
   const endMs = env.monotonicMs() + settleMs
   for (;;) {
-    const problem = await nameProblem(context, host, thumbprint, signal)
+    const problem = await checkHostName(context, host, thumbprint, signal)
     if (problem === undefined || env.monotonicMs() >= endMs) return problem
     await sleep(env, recheckMs, signal)
   }
@@ -142,12 +142,12 @@ async function awaitName(context: StepContext, thumbprint: string): Promise<stri
 
 async function fail(
   context: StepContext,
-  outcome: Parameters<typeof afterFailure>[1],
+  outcome: Parameters<typeof recordFailure>[1],
   more: Patch<HostCertificate> = {},
 ): Promise<void> {
   const { env, store, host, settings } = context
   const last = store.view.certificates.get(host)?.failure
-  const failure = afterFailure(last, outcome, settings, env.nowMs())
+  const failure = recordFailure(last, outcome, settings, env.nowMs())
   await save(context, { ...more, failure })
   if (failure.text !== last?.text)
     env.log.warn({ host, err: failure.text }, 'could not obtain a certificate; retrying')

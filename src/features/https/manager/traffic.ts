@@ -18,7 +18,7 @@ import {
   type Visits,
 } from '../calls.js'
 import { failureText } from './plan.js'
-import { proxyNodes, proxyTasks } from './proxy-state.js'
+import { listProxyNodes, listProxyTasks } from './proxy-state.js'
 
 const nodesAtOnce = 32
 
@@ -42,7 +42,7 @@ export async function askProxy(
 async function askProxies(view: View, ask: (node: Node) => Promise<void>): Promise<readonly string[]> {
   const warnings: string[] = []
   await Promise.all(
-    mapLimit(proxyNodes(view), nodesAtOnce, (node) =>
+    mapLimit(listProxyNodes(view), nodesAtOnce, (node) =>
       ask(node).catch((error: unknown) => warnings.push(noCountsText(node, error))),
     ),
   )
@@ -65,8 +65,8 @@ export async function readTraffic(view: View, getCallee: CalleeOf, ids: readonly
  * Warns about each proxy that has stopped, or whose skepd has, since `sinceMs` (cluster time). Its counts are then
  * incomplete.
  */
-export function gapsSince(view: View, sinceMs: number): readonly string[] {
-  const hostnames = proxyTasks(view).flatMap((task) => {
+export function warnAboutGaps(view: View, sinceMs: number): readonly string[] {
+  const hostnames = listProxyTasks(view).flatMap((task) => {
     const node = view.nodes.get(task.nodeId)
     if (node === undefined) return []
     const { state, sinceMs: readyMs = 0 } = node.status

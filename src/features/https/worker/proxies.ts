@@ -24,8 +24,8 @@ import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/
 import { probeTimeoutMs, type ProxyResponse, type SiteProbe, type TrafficReport } from '../calls.js'
 import { FreezeWatch } from './freeze-watch.js'
 import { TraefikLink } from './proxy-link.js'
-import { isProtected, prefixTargets } from './site-config.js'
-import { traefikConfig, type ProxyConfig } from './traefik-config.js'
+import { isProtected, listPrefixTargets } from './site-config.js'
+import { buildTraefikConfig, type ProxyConfig } from './traefik-config.js'
 import { TrafficMeter } from './traffic-meter.js'
 
 /** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
@@ -70,7 +70,7 @@ export class Proxies implements ProxyRoutes {
   get config(): ProxyConfig | undefined {
     const table = this.#tables?.networks.get(proxyNetwork.id)
     if (this.#sites === undefined || this.#tables === undefined || table === undefined) return undefined
-    return (this.#config ??= traefikConfig(
+    return (this.#config ??= buildTraefikConfig(
       {
         sites: this.#sites,
         endpoints: [...table.endpoints.values()],
@@ -134,7 +134,7 @@ export class Proxies implements ProxyRoutes {
     if (site === undefined || this.#tables === undefined || table === undefined)
       return { fault: 'has no such route' }
     const peers = { nodes: this.#tables.nodes, silent: this.#silent }
-    const targets = prefixTargets(site, prefix, { endpoints: [...table.endpoints.values()], peers })
+    const targets = listPrefixTargets(site, prefix, { endpoints: [...table.endpoints.values()], peers })
     const [first] = targets
     // Without a target, the proxy itself would respond with 503, which an application may do too.
     if (first === undefined) return { fault: 'knows no task of the route' }

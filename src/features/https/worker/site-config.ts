@@ -97,7 +97,7 @@ function routedTasks(
 }
 
 /** Returns the tasks that get the requests for a URL prefix. */
-export function prefixTargets(
+export function listPrefixTargets(
   site: ServedSite,
   prefix: UrlPrefix,
   { endpoints, peers }: Pick<SiteInput, 'endpoints' | 'peers'>,
@@ -175,7 +175,7 @@ function* routeEntries(
   // A route that the update adds leads only to the canary, so nothing tells whether its errors are the release's fault.
   const isJudged = onTrial.every(({ routes = [] }) => hasRoute(routes, prefix))
   const weightedServices: WeightedService[] = []
-  for (const { task, route } of prefixTargets(site, prefix, input)) {
+  for (const { task, route } of listPrefixTargets(site, prefix, input)) {
     const service = taskServiceName(task, route, isJudged)
     weightedServices.push({ name: service, weight: weights.get(task.id) ?? 1 })
     yield ['services', service, buildService([{ task, route }])]

@@ -101,7 +101,7 @@ const serversTransports = {
  *
  * It lists tasks instead of a virtual IP, because a kept connection would stay with a task that stops.
  */
-export function traefikConfig(
+export function buildTraefikConfig(
   { sites, endpoints, peers, key, defaultCertificate }: ProxyInput,
   tryKey = noBoundary,
 ): ProxyConfig {

@@ -10,7 +10,7 @@ import { endTransfer, endRequest, ImageTransfer, type ImageContext } from './tra
 import {
   planBackupTransfers,
   hasImages,
-  imageUse,
+  computeImageUse,
   planTransfers,
   type DesiredTransfer,
   type ImageUse,
@@ -49,7 +49,7 @@ const confirmedForMs = 5000
 const tickEveryMs = 1000
 
 /** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
-export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: string): LoopFactory {
+export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {
     const context: ImageContext = { env, store, getCallee }
     const sweeper = new Sweeper(context, newQueue())
@@ -155,7 +155,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       const isUnused = nodeIds.length === 0 && !digests.has(id)
       if (gone.length + ended.length === 0 && !isUnused) return
       await store.update((tx) => {
-        if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
+        if (isUnused && tx.localImages.get(id)?.version === version && !computeImageUse(tx).digests.has(id))
           tx.remove('localImages', id)
         for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endTransfer(tx, id, nodeId, undefined)
         for (const nodeId of gone) {
@@ -185,7 +185,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
           if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
             queue.forget(getQueueKey(transfer.desired))
         }
-        const use = (knownUse ??= imageUse(view))
+        const use = (knownUse ??= computeImageUse(view))
         sweeper.startDue(use)
         if (!hasImages(view)) return
         queue.addAfter(wholeCluster, tickEveryMs)

@@ -5,9 +5,9 @@ import { requireNode } from '../../../node/manager/manager-calls.js'
 import { handleStream } from '../../../wire/rpc/server.js'
 import { fetchBlobCall, requestImageCall } from '../calls.js'
 import { getImageSource } from '../image-source.js'
-import { imageLoop } from './image-loop.js'
+import { createImageLoop } from './image-loop.js'
 import { checkImageExists, pinningControl } from './pin-images.js'
-import { imageWarnings, missingImage } from './problems.js'
+import { findImageWarnings, missingImage } from './problems.js'
 import { serveBlob, ImageSupply } from './supply.js'
 
 const supplyOf = memoize(
@@ -16,7 +16,7 @@ const supplyOf = memoize(
 )
 
 export const imagesOnManager: ManagerPart = {
-  loops: ({ getCallee, nodeId }) => [imageLoop(getCallee, nodeId)],
+  loops: ({ getCallee, nodeId }) => [createImageLoop(getCallee, nodeId)],
   calls: ({ onLeader, started }) => [
     handleStream(fetchBlobCall, async (request, { caller, signal }) => {
       const manager = started()
@@ -39,6 +39,6 @@ export const imagesOnManager: ManagerPart = {
     }),
   findInService: ({ view }, service) => ({
     problems: missingImage(view, service),
-    warnings: imageWarnings(view, service),
+    warnings: findImageWarnings(view, service),
   }),
 }

@@ -51,7 +51,7 @@ export interface DesiredTransfer extends Pick<TransferRequest, 'image' | 'into'>
   readonly nodeId: string
 }
 
-export function imageUse(view: View): ImageUse {
+export function computeImageUse(view: View): ImageUse {
   const current = view.services
     .unsorted()
     .flatMap((service) => storedSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
@@ -107,7 +107,7 @@ export function listRequestableSpecs(view: View, nodeId: string): readonly Servi
  * Returns the nodes to ask for a pinned image. A deployer's image comes only from a node that has run it for the same
  * stack, because other nodes may have pulled it with a login that the deployer lacks.
  */
-export function possibleSources(
+export function listPossibleSources(
   view: View,
   { cacheKey, name, isConfined }: PinnedImage,
   target: Node,

@@ -65,7 +65,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
 }
 
 /** Finds an image of a service that one loss would destroy, and a rollback that has no image. */
-export function imageWarnings(view: View, service: Service): readonly Warning[] {
+export function findImageWarnings(view: View, service: Service): readonly Warning[] {
   const { spec, previousSpec } = service
   const { Name: name } = spec
   const [digest, previous] = [getLocalDigest(spec), getLocalDigest(previousSpec)]

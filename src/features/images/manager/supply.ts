@@ -26,7 +26,7 @@ import {
 } from '../calls.js'
 import type { ImageSource } from '../image-source.js'
 import { endTransfer, type ImageContext } from './transfer.js'
-import { possibleSources, listRequestableSpecs } from './plan.js'
+import { listPossibleSources, listRequestableSpecs } from './plan.js'
 
 /** The time limit for getting an image from one node. */
 const importMs = 60 * 60_000
@@ -130,7 +130,7 @@ export class ImageSupply {
         return { node, offer: null }
       }
     }
-    const replies = new Map(possibleSources(store.view, pinned, target).map((node) => [node, ask(node)]))
+    const replies = new Map(listPossibleSources(store.view, pinned, target).map((node) => [node, ask(node)]))
     const reasons: string[] = []
     while (replies.size > 0) {
       const { node, offer } = await Promise.race(replies.values())

@@ -16,7 +16,7 @@ const beat = 'beat'
  * Requests the URL of `skep.notify.heartbeat` regularly while the swarm has no problem. The monitoring service behind
  * it raises an alarm when the requests stop.
  */
-export function heartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
+export function createHeartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue()
     /** Monotonic time. */

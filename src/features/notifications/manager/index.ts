@@ -1,11 +1,11 @@
 import type { ManagerPart } from '../../../manager/part.js'
-import { heartbeatLoop } from './heartbeat-loop.js'
+import { createHeartbeatLoop } from './heartbeat-loop.js'
 import { LeaderLossNotifier } from './leader-loss.js'
 import { notifyLoop } from './notify-loop.js'
-import { heartbeatProblems, notifyProblems } from './problems.js'
+import { findHeartbeatProblems, notifyProblems } from './problems.js'
 
 export const notificationsOnManager: ManagerPart = {
-  loops: (manager) => [notifyLoop(manager, manager.web), heartbeatLoop(manager, manager.web)],
+  loops: (manager) => [notifyLoop(manager, manager.web), createHeartbeatLoop(manager, manager.web)],
   watchLeader: (env, node) => new LeaderLossNotifier(env, node),
-  findInSwarm: ({ view }) => ({ problems: [...notifyProblems(view), ...heartbeatProblems(view)] }),
+  findInSwarm: ({ view }) => ({ problems: [...notifyProblems(view), ...findHeartbeatProblems(view)] }),
 }

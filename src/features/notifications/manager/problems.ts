@@ -6,7 +6,7 @@ import { problemId, type Problem } from '../../../manager/problems/problem.js'
 export const undeliveredId = (count: number | undefined): string => problemId('notify', count)
 export const heartbeatProblemId = problemId('heartbeat')
 
-export function heartbeatProblems(view: View): readonly Problem[] {
+export function findHeartbeatProblems(view: View): readonly Problem[] {
   const error = getCluster(view)?.heartbeat?.error
   if (error === undefined) return []
   const remedies = [

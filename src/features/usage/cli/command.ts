@@ -32,7 +32,7 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const usage = await call(api, 'GET /skep/v1/usage', { query: { name, node } })
       if (watch && process.stdout.isTTY) redraw(process.stdout, 'screen')
-      printAs(format, usage, usageText(usage, { name, node }))
+      printAs(format, usage, formatUsage(usage, { name, node }))
       for (const warning of usage.warnings) console.error(`WARNING: values are missing: ${warning}`)
       if (!watch) return
     }
@@ -45,7 +45,10 @@ const cpusText = (nanoCpus: number) => (nanoCpus / 1e9).toFixed(2)
  * Formats the output of `skep usage`.
  * @param selection the name and the node that the user asked for. Each is an empty string if not given.
  */
-export function usageText(usage: Usage, selection: { readonly name: string; readonly node: string }): string {
+export function formatUsage(
+  usage: Usage,
+  selection: { readonly name: string; readonly node: string },
+): string {
   const nodes = formatTable([
     ['NODE', ...headings('TOTAL'), 'FREE DISK'],
     ...usage.nodes.map(({ hostname, disk, ...row }) => [

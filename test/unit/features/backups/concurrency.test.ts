@@ -7,7 +7,7 @@ import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { recordImages } from '../../../../src/manager/policy/local-images.js'
 import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
-import { backupLoop } from '../../../../src/features/backups/manager/backup-loop.js'
+import { createBackupLoop } from '../../../../src/features/backups/manager/backup-loop.js'
 import { checkPlan, type DataPlan } from '../../../../src/features/backups/manager/plans.js'
 import { mayStartJob } from '../../../../src/features/backups/manager/concurrency.js'
 import { parseBackupRules } from '../../../../src/model/backups/backups.js'
@@ -87,7 +87,10 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
       tx.update('localVolumes', id, { users: [`${Name}.1`] })
     })
   }
-  const loops = [backupLoop(listNodeObstacles, getCallee, 'a'), volumeMoverLoop(listNodeObstacles, getCallee)]
+  const loops = [
+    createBackupLoop(listNodeObstacles, getCallee, 'a'),
+    volumeMoverLoop(listNodeObstacles, getCallee),
+  ]
   const leader = new LoopRunner(env, store, loops)
   leader.start()
   t.after(() => leader.stop())

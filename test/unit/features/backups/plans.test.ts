@@ -5,10 +5,10 @@ import { mustBeLost } from '../../../../src/features/backups/manager/survivors.j
 import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import {
-  backupFault,
-  backupPlans,
+  findBackupFault,
+  listBackupPlans,
   findBackup,
-  requiredTarget,
+  requireTarget,
   swarmPlan,
 } from '../../../../src/features/backups/manager/plans.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
@@ -144,7 +144,7 @@ test('replicas that share a copy have one backup, and those with their own must 
   await place('shop_db.2', 'a', ['data'])
   await place('shop_db.1', 'a', ['data', 'unmounted'])
   await place('shop_db.3', 'b', ['data'])
-  const plans = backupPlans(view).map((plan) =>
+  const plans = listBackupPlans(view).map((plan) =>
     [plan.id, ...(plan.kind === 'data' ? plan.copies.map(({ source }) => source) : [])].join(' '),
   )
   assert.deepEqual(plans.toSorted(), ['(swarm)', 'shop_db.1 data', 'shop_db.3 data'])
@@ -272,7 +272,7 @@ test("a deployer sees only its stack's backups, and nothing of the target", asyn
     ['shop_db.1'],
   )
   assert.doesNotMatch(
-    JSON.stringify([seen.backups.list(), seen.clusters.list(), backupPlans(seen)]),
+    JSON.stringify([seen.backups.list(), seen.clusters.list(), listBackupPlans(seen)]),
     /secret-|wiki/,
   )
 })
@@ -290,7 +290,7 @@ test('a replica starts on no backup of the data that skep.backup.paths leaves ou
   )
   await create('shop_db', ['data', 'dumps'], { Labels })
   await place('shop_db.1', 'a', ['data', 'dumps'])
-  const copies = backupPlans(view).flatMap((plan) => (plan.kind === 'data' ? plan.copies : []))
+  const copies = listBackupPlans(view).flatMap((plan) => (plan.kind === 'data' ? plan.copies : []))
   assert.deepEqual(
     copies.map(({ source }) => source),
     ['dumps'],
@@ -343,7 +343,7 @@ test('a frequent backup is overdue sooner than a daily one', async () => {
   )
   const minutesFor = (schedule: string) =>
     [4, 5, 29, 30, 179, 180, 359, 360].find((minutes) =>
-      backupFault(view, { ...swarmPlan, schedule }, minutes * 60_000),
+      findBackupFault(view, { ...swarmPlan, schedule }, minutes * 60_000),
     )
   assert.deepEqual(['* * * * *', '@hourly', '@daily'].map(minutesFor), [5, 180, 360])
   const run = { step: 'copying', doneBytes: 0, totalBytes: 0 } as const
@@ -394,9 +394,9 @@ test('a target that was off or replaced gets its earlier keys back', async () =>
   for (const isEmpty of [false, true]) {
     await control.setBackupTarget({})
     await control.setBackupTarget({ target: { ...typed, url: '/elsewhere' }, isEmpty: true })
-    assert.equal(requiredTarget(view).former, undefined)
+    assert.equal(requireTarget(view).former, undefined)
     await control.setBackupTarget({ target: typed, isEmpty })
-    assert.deepEqual(requiredTarget(view).former, former)
+    assert.deepEqual(requireTarget(view).former, former)
   }
 })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
-import { backupRoutes } from '../../../../src/features/backups/routes.js'
+import { registerBackupRoutes } from '../../../../src/features/backups/routes.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import type { BackupList } from '../../../../src/routes/schema/backups.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -9,7 +9,10 @@ import { aCluster, aNode, aTask, newObject } from '../../../lib/fakes/builders.j
 import { testApp } from '../../routes/fake-backend.js'
 
 test('the list does not call the last dump of a stopped service ok', async (t) => {
-  const { app, store, control } = testApp(undefined, { parts: [backupsOnManager], routes: [backupRoutes] })
+  const { app, store, control } = testApp(undefined, {
+    parts: [backupsOnManager],
+    routes: [registerBackupRoutes],
+  })
   t.after(() => app.close())
   const backupTarget = { url: '/backups', credentials: '', key: '', image: 'restic' }
   await store.update((tx) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { csiLoop } from '../../../../src/features/csi/manager/csi-loop.js'
+import { createCsiLoop } from '../../../../src/features/csi/manager/csi-loop.js'
 import { volumeAssignment } from '../../../../src/manager/dispatcher/assignment-set.js'
 import { reclaimed, released } from '../../../../src/model/volumes/cluster-volumes.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
@@ -30,7 +30,7 @@ async function setUp(t: TestContext) {
   const handlers = new NodeCsi(env, () => Promise.resolve([plugin])).handlers(() => Promise.resolve())
   const getCallee = (nodeId: string) =>
     nodeId === 'a' ? calleeServing('a', handlers, env) : unreachableCallee(nodeId, 'no session')
-  const leader = new LoopRunner(env, store, [csiLoop({ ownNodeId: 'a', getCallee })])
+  const leader = new LoopRunner(env, store, [createCsiLoop({ ownNodeId: 'a', getCallee })])
   t.after(() => leader.stop())
   const times = { createdAtMs: 0, updatedAtMs: 0 }
   await store.update((tx) => {

@@ -3,10 +3,13 @@ import { BlockList, isIPv6 } from 'node:net'
 import { test } from 'node:test'
 import { proxySpec, type ProxyOptions } from '../../../../src/features/https/cli/proxy-service.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
-import { missingProtections, trustedNodes } from '../../../../src/features/https/manager/open-sites.js'
+import {
+  findMissingProtections,
+  findTrustedNodes,
+} from '../../../../src/features/https/manager/open-sites.js'
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
-import { proxyWarnings } from '../../../../src/features/https/manager/problems.js'
-import { traefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
+import { findProxyWarnings } from '../../../../src/features/https/manager/problems.js'
+import { buildTraefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
 import { createFootprintEstimator, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
 import type { Node, TaskStatus } from '../../../../src/model/objects.js'
 import { parseRoutes } from '../../../../src/model/services/sites.js'
@@ -68,7 +71,7 @@ test('a proxy that is away is a problem only for a protection that it lacks, and
   const goDown = (more: Partial<Node['status']> = {}) =>
     f.write((tx) => tx.update('nodes', 'a', { status: { state: 'down', message: '', addr: '', ...more } }))
   const missing = () =>
-    missingProtections({ view }).map(({ text }) => text.replace(/^the proxy on a .* current /, ''))
+    findMissingProtections({ view }).map(({ text }) => text.replace(/^the proxy on a .* current /, ''))
   await goDown()
   await addNode('b', '10.0.0.2')
   for (const [spec, expected] of [
@@ -114,9 +117,9 @@ test('a trusted subnet with a node is refused, and a node that joins one is a pr
   await assert.rejects(setProxy({ trust: '10.0.0.0/8' }), /--trust 10.0.0.0\/8 includes 10.0.0.1 of a/)
   await assert.rejects(setProxy({ proxyProtocol: '172.16.0.0/12' }), /--proxy-protocol .* 172.18.0.1/)
   await setProxy({ trust: '10.0.0.0/30,10.0.0.1' })
-  assert.deepEqual(trustedNodes(view), [])
+  assert.deepEqual(findTrustedNodes(view), [])
   await addNode('b', '10.0.0.2')
-  assert.match(trustedNodes(view)[0]?.text ?? '', /includes 10.0.0.2 of b/)
+  assert.match(findTrustedNodes(view)[0]?.text ?? '', /includes 10.0.0.2 of b/)
   assert.deepEqual(collectSites(view).trusted, ['10.0.0.0/32', '10.0.0.3/32', '10.0.0.1/32'])
   await setProxy({ image: 'traefik:v3.9' })
 })
@@ -125,7 +128,7 @@ test('the status warns of a proxy that could drop aliases of headers, but lacks 
   for (const image of ['traefik:latest', 'traefik:v3.8']) {
     const { view, proxy, runProxy } = await swarm({ image })
     await runProxy({ container: { containerId: 'c', pid: 1, exitCode: 0, proxyVersion: '3.8.3' } })
-    assert.equal(proxyWarnings(view, proxy).length, image.endsWith('latest') ? 1 : 0)
+    assert.equal(findProxyWarnings(view, proxy).length, image.endsWith('latest') ? 1 : 0)
   }
 })
 
@@ -167,7 +170,7 @@ for (const [kind, next] of Object.entries(expansions))
     )
     const peers = { nodes: new Map([['a', { id: 'a', index: 1, addr: '' }]]), silent: new Set<string>() }
     const defaultCertificate = { chainPem: '', keyPem: '' }
-    const { text } = traefikConfig({
+    const { text } = buildTraefikConfig({
       sites: collectSites(view),
       endpoints,
       peers,

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { thumbprintOf } from '../../../../src/features/https/manager/acme.js'
-import { certificateLoop } from '../../../../src/features/https/manager/certificate-loop.js'
+import { createCertificateLoop } from '../../../../src/features/https/manager/certificate-loop.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { getAcmeSettings } from '../../../../src/features/https/manager/plan.js'
-import { siteStates } from '../../../../src/features/https/manager/problems.js'
+import { listSiteStates } from '../../../../src/features/https/manager/problems.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
@@ -30,7 +30,7 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }
   await f.write((tx) => tx.create('tasks', newObject(aTask({ id: 'p', serviceId: proxy.id, status }))))
   const web = await f.addService(aSpec({ Labels: { 'skep.http': `${host}:80` } }))
-  const loops = new LoopRunner(env, store, [certificateLoop(acme)])
+  const loops = new LoopRunner(env, store, [createCertificateLoop(acme)])
   loops.start()
   t.after(() => loops.stop())
   const facts = () => ({
@@ -47,7 +47,7 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
     web,
     loops,
     run: (ms: number) => runFor(env, ms),
-    state: () => siteStates(facts(), f.service(web.id))[0]?.certificate,
+    state: () => listSiteStates(facts(), f.service(web.id))[0]?.certificate,
     problems: () =>
       findProblems(facts()).open.flatMap(({ kind, text }) =>
         ['site', 'not-listening'].includes(kind) ? text : [],

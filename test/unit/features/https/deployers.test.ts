@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
-import { sharedHostWarnings } from '../../../../src/features/https/manager/problems.js'
+import { findSharedHostWarnings } from '../../../../src/features/https/manager/problems.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { confinedLabel } from '../../../../src/model/access/access.js'
 import { proxyNetwork } from '../../../../src/model/services/sites.js'
@@ -85,7 +85,9 @@ test("the status warns of a host name that a deployer's stack shares, but does n
   const { app, store, control } = await userApp(t, 'deploy', { parts: [httpsOnManager] })
   const grant = (grants: string[]) => store.update((tx) => tx.update('stacks', 'shop', { grants }))
   const warnings = () =>
-    store.view.services.list().flatMap((one) => sharedHostWarnings(store.view, one).map(({ text }) => text))
+    store.view.services
+      .list()
+      .flatMap((one) => findSharedHostWarnings(store.view, one).map(({ text }) => text))
   await store.update((tx) => tx.create('stacks', { id: 'shop', grants: ['host=bank.test'], images: [] }))
   await control.createService({ spec: shopService('zebra_bank', site('bank.test', foreign)) })
   assert.deepEqual(warnings(), [])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { authorizingControl } from '../../../../src/manager/access/index.js'
-import { siteProblems } from '../../../../src/features/https/manager/problems.js'
+import { findSiteProblems } from '../../../../src/features/https/manager/problems.js'
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { planFailure } from '../../../../src/manager/orchestrator/update/failure.js'
 import { predefinedNetworkLabel, type Service } from '../../../../src/model/objects.js'
@@ -102,7 +102,7 @@ test("one stack's problem on a shared host name does not silence the notificatio
     await f.addService(site('blog_web', 'a.test/blog:80')),
   ]
   const [shop, blog] = sites.map(
-    (one) => siteProblems({ view: f.store.view, unixMs: 0 }, one).problems[0]?.topic,
+    (one) => findSiteProblems({ view: f.store.view, unixMs: 0 }, one).problems[0]?.topic,
   )
   assert.notEqual(shop, blog)
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Web } from '../../../../src/env/web.js'
-import { nameProblem } from '../../../../src/features/https/manager/name-check.js'
+import { checkHostName } from '../../../../src/features/https/manager/name-check.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 /** Checks a name whose port 80 redirects to `target`, in which `/PATH` stands for the path. */
@@ -20,7 +20,7 @@ async function check(target: string, status = 200): Promise<string> {
     },
   }
   return (
-    (await nameProblem({ env: new SimulatedEnv(), web }, 'a.test', 'me', new AbortController().signal)) ??
+    (await checkHostName({ env: new SimulatedEnv(), web }, 'a.test', 'me', new AbortController().signal)) ??
     'ok'
   )
 }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { noVisits, probeCall, visitsCall } from '../../../../src/features/https/calls.js'
-import { outageLoop } from '../../../../src/features/https/manager/outage-loop.js'
-import { outageProblems, siteStates } from '../../../../src/features/https/manager/problems.js'
-import { siteCheck } from '../../../../src/features/https/manager/site-check.js'
+import { createOutageLoop } from '../../../../src/features/https/manager/outage-loop.js'
+import { findOutageProblems, listSiteStates } from '../../../../src/features/https/manager/problems.js'
+import { createSiteCheck } from '../../../../src/features/https/manager/site-check.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
 import type { Deployment } from '../../../../src/model/objects.js'
@@ -66,11 +66,11 @@ async function aSite(t: TestContext, status = 200) {
       )
     }
   })
-  const runner = new LoopRunner(env, store, [outageLoop(getCallee)])
+  const runner = new LoopRunner(env, store, [createOutageLoop(getCallee)])
   runner.start()
   t.after(() => runner.stop())
   const web = () => store.view.services.get('web') ?? assert.fail()
-  const problem = () => outageProblems(web())[0]
+  const problem = () => findOutageProblems(web())[0]
   await runFor(env, 300_000)
   return {
     store,
@@ -107,7 +107,7 @@ async function aSite(t: TestContext, status = 200) {
         services: [web()],
         checkedForMs: 1000 * seconds,
       }
-      const failure = await siteCheck({ env, store, getCallee })(trial, t.signal)
+      const failure = await createSiteCheck({ env, store, getCallee })(trial, t.signal)
       return failure ? `${failure.isFinal ? 'fails' : 'waits'}: ${failure.cause.text}` : 'passes'
     },
   }
@@ -240,7 +240,7 @@ test('a site that is scaled to zero has no outage', async (t) => {
 
 test('the state of a site has the error of its last probe, until it works', async (t) => {
   const { store, web, check } = await aSite(t, 500)
-  const errorStatus = () => siteStates({ view: store.view, unixMs: 0 }, web())[0]?.errorStatus
+  const errorStatus = () => listSiteStates({ view: store.view, unixMs: 0 }, web())[0]?.errorStatus
   assert.equal(errorStatus(), 500)
   await check(1, 503)
   assert.equal(errorStatus(), 503)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gapsSince } from '../../../../src/features/https/manager/traffic.js'
+import { warnAboutGaps } from '../../../../src/features/https/manager/traffic.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { endTask, openStack, service } from '../../manager/deployments/stack.js'
 
@@ -8,7 +8,7 @@ test('the counts of visitors have a gap after a restart of skepd or of the proxy
   const shop = await openStack(t)
   const { h, deploy } = shop
   await deploy([service('proxy:1', { Labels: { 'skep.http.proxy': 'true' } })])
-  const recentGaps = () => gapsSince(h.store.view, h.store.clock.nowMs() - 1000)
+  const recentGaps = () => warnAboutGaps(h.store.view, h.store.clock.nowMs() - 1000)
   const gap = ['the proxy on node001 was not counted all the time']
   await h.updateNode('node001', {
     status: { state: 'ready', message: '', addr: '', sinceMs: h.store.clock.nowMs() },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { imageUse, listRequestableSpecs } from '../../../../src/features/images/manager/plan.js'
+import { computeImageUse, listRequestableSpecs } from '../../../../src/features/images/manager/plan.js'
 import { missingImage } from '../../../../src/features/images/manager/problems.js'
 import { newMove } from '../../../../src/manager/control/volume-moves.js'
 import { imagesToSave } from '../../../../src/manager/policy/local-images.js'
@@ -37,5 +37,5 @@ test("the running release's built image follows a move, is backed up, and is mis
   )
   assert.match(missingImage(view, shop.named('web'))[0]?.text ?? '', /needs the image web:1,/)
   await shop.operate('stop')
-  assert.ok(imageUse(view).idle.has(digest(1)))
+  assert.ok(computeImageUse(view).idle.has(digest(1)))
 })

@@ -5,7 +5,7 @@ import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { writeTar } from '../../../../src/env/tar.js'
 import { NodeImages } from '../../../../src/features/images/worker/node-images.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { imageLoop } from '../../../../src/features/images/manager/image-loop.js'
+import { createImageLoop } from '../../../../src/features/images/manager/image-loop.js'
 import { ImageSupply } from '../../../../src/features/images/manager/supply.js'
 import { errorText, wrongState } from '../../../../src/model/errors.js'
 import { stripAlgorithm } from '../../../../src/model/images/local-images.js'
@@ -96,7 +96,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       tx.create('nodes', newObject(aNode({ id, role, description })))
     }
   })
-  const loops = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
+  const loops = new LoopRunner(env, store, [createImageLoop(getCallee, 'leader')])
   loops.start()
   t.after(() => loops.stop())
   const supply = new ImageSupply({ env, store, getCallee }, { nodeId: 'leader', images })

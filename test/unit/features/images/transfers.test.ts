@@ -16,8 +16,8 @@ import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { imageUse } from '../../../../src/features/images/manager/plan.js'
-import { imageLoop } from '../../../../src/features/images/manager/image-loop.js'
+import { computeImageUse } from '../../../../src/features/images/manager/plan.js'
+import { createImageLoop } from '../../../../src/features/images/manager/image-loop.js'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { serveBlob } from '../../../../src/features/images/manager/supply.js'
 import { imageCalls } from '../../../../src/features/images/calls.js'
@@ -82,7 +82,7 @@ async function setUp(t: TestContext) {
           request,
           signal,
         )
-  const leader = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
+  const leader = new LoopRunner(env, store, [createImageLoop(getCallee, 'leader')])
   t.after(() => leader.stop())
   await store.update((tx) => {
     for (const id of Object.keys(nodes))
@@ -517,7 +517,7 @@ test("an image is in use while a revision or the stack's history has it", async 
     digests.push(digest())
   }
   // Only the first update's image is unused, because it has dropped out of the ten kept revisions.
-  assert.deepEqual(imageUse(store.view).digests, new Set(digests.toSpliced(1, 1)))
+  assert.deepEqual(computeImageUse(store.view).digests, new Set(digests.toSpliced(1, 1)))
 })
 
 test('a request keeps its first image while it stores a slow second one', async (t) => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
-import { usageText } from '../../../../src/features/usage/cli/command.js'
-import { usageRoute } from '../../../../src/features/usage/routes.js'
+import { formatUsage } from '../../../../src/features/usage/cli/command.js'
+import { registerUsageRoute } from '../../../../src/features/usage/routes.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Usage } from '../../../../src/routes/schema/usage.js'
@@ -35,7 +35,7 @@ const reportOf = (taskIds: string[], series: number[]): UsageReport => ({
 
 /** A swarm in which `a` runs web.1 and db.1, and `b` runs web.2. */
 function setUp(t: TestContext, more: { nodes?: Node[]; tasks?: Task[] } = {}) {
-  const { app, store, swarm } = testApp(systemEnv(silentLog), { routes: [usageRoute] })
+  const { app, store, swarm } = testApp(systemEnv(silentLog), { routes: [registerUsageRoute] })
   t.after(() => app.close())
   const nodes = [aNode({ id: 'b' }), aNode({ id: 'a' }), ...(more.nodes ?? [])]
   const tasks = [running('web', 2, 'b'), running('web', 1, 'a'), running('db', 1, 'a'), ...(more.tasks ?? [])]
@@ -62,7 +62,7 @@ function setUp(t: TestContext, more: { nodes?: Node[]; tasks?: Task[] } = {}) {
     const reply = await app.inject(`/skep/v1/usage?name=${name}&node=${node}`)
     assert.equal(reply.statusCode, 200, reply.body)
     const usage = reply.json<Usage>()
-    return { ...usage, lines: usageText(usage, { name, node }).split('\n') }
+    return { ...usage, lines: formatUsage(usage, { name, node }).split('\n') }
   }
   return { app, reports, asked, top }
 }
