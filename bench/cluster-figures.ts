@@ -1,11 +1,11 @@
-import { allocatorLoop } from '../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../src/manager/allocator/allocator.js'
 import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
 import { orchestratorLoops } from '../src/manager/orchestrator-loops.js'
 import { epoch } from '../src/model/cluster/data-format.js'
 import type { Node } from '../src/model/objects.js'
 import { ClusterFacts } from '../src/manager/scheduler/cluster-facts.js'
-import { schedulerLoop } from '../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../src/manager/scheduler/index.js'
 import { Planner } from '../src/manager/scheduler/planner.js'
 import { LoopRunner } from '../src/manager/loop/loop.js'
 import { emptyTables } from '../src/store/schema.js'
@@ -24,7 +24,7 @@ export interface ClusterFigure {
 
 const settlingRounds = 30
 const quietPercent = 5
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
 const thousands = (count: number) => count.toLocaleString('en')
 
 export const clusterFigures: readonly ClusterFigure[] = [

@@ -10,7 +10,7 @@ import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import { listAwaitedNodes, listDataPathNodes } from './policy/encryption.js'
 
 /** Takes the swarm through the phases of `model/networks/encryption.ts` until it matches the label `skep.encrypt`. */
-export const encryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
+export const createEncryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   return {
     name: 'encryption',

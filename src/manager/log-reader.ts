@@ -1,5 +1,5 @@
 import { backoffMs } from '../env/backoff.js'
-import { LogCursors, selectedTasks } from './dispatcher/index.js'
+import { LogCursors, listSelectedTasks } from './dispatcher/index.js'
 import { anySignal } from '../env/any-signal.js'
 import { sleep, type Env } from '../env/env.js'
 import { clusterError, hasCode } from '../model/errors.js'
@@ -84,7 +84,7 @@ export async function* readLogs(
  * omitted, so their logs are read in full.
  */
 function computeStarts(view: View, selector: LogSelector, tail: number, follow: boolean): LogStarts {
-  const tasks = selectedTasks(view, selector).filter(
+  const tasks = listSelectedTasks(view, selector).filter(
     ({ status }) => !follow || status.state >= TaskState.Starting,
   )
   return new Map(tasks.map(({ id }) => [id, { tail }]))

@@ -1,6 +1,6 @@
 import { overlapCall } from '../wire/calls/overlap-call.js'
 import type { VolumeRemoval } from '../wire/calls/volume-calls.js'
-import { allocatorLoop } from './allocator/allocator.js'
+import { createAllocatorLoop } from './allocator/allocator.js'
 import { AccessControl, authorizingControl } from './access/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
@@ -8,13 +8,13 @@ import { Attachments } from './control/attachments.js'
 import type { ControlContext } from './control/context.js'
 import type { Control } from './control/interface.js'
 import { findLocalNetworks } from './control/services/resolve-networks.js'
-import { dataLocateLoop } from './data/locate-loop.js'
-import { idleDataLoop } from './data/idle-loop.js'
-import { keptVolumeLoop } from './data/kept-volume-loop.js'
-import { dataReleaseLoop } from './data/release-loop.js'
-import { dataMarkLoop } from './data/mark-loop.js'
-import { dataSearchLoop } from './data/search-loop.js'
-import { deploymentLoop } from './deployments/deployment-loop.js'
+import { createDataLocateLoop } from './data/locate-loop.js'
+import { createIdleDataLoop } from './data/idle-loop.js'
+import { createKeptVolumeLoop } from './data/kept-volume-loop.js'
+import { createDataReleaseLoop } from './data/release-loop.js'
+import { createDataMarkLoop } from './data/mark-loop.js'
+import { createDataSearchLoop } from './data/search-loop.js'
+import { createDeploymentLoop } from './deployments/deployment-loop.js'
 import { initCheck } from './deployments/init-check.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
@@ -28,33 +28,33 @@ import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs/logs.js'
 import { getHostname, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import { firstFailureLoop } from './orchestrator/first-failure-loop.js'
-import { overlapLoop } from './orchestrator/overlap/overlap-loop.js'
+import { createFirstFailureLoop } from './orchestrator/first-failure-loop.js'
+import { createOverlapLoop } from './orchestrator/overlap/overlap-loop.js'
 import type { ManagerContext, ManagerPart } from './part.js'
-import { listNodeObstacles, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
+import { listNodeObstacles, createRebalancerLoop, createSchedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
 import { noteRemoval } from './data/choices.js'
 import type { Store, View } from '../store/store.js'
-import { volumeMoverLoop } from './transfer/volumes/mover.js'
+import { createVolumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca/ca-server.js'
 import { bootstrap, completeRecovery, type LeaderNode, type NewCluster, type Recovery } from './bootstrap.js'
-import { encryptionLoop } from './encryption-loop.js'
+import { createEncryptionLoop } from './encryption-loop.js'
 import { forwardingControl, gatedControl, extractServiceSpec, type Forward } from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderError } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
-import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
+import { createAcknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
-import { findNodesWithNewRoles, presentRole } from './members/present-role.js'
-import { resign, roleLoop } from './members/role-manager.js'
-import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
+import { findNodesWithNewRoles, getCurrentRole } from './members/present-role.js'
+import { resign, createRoleLoop } from './members/role-manager.js'
+import { createRootRotationLoop, clusterTlsInfo, listUnconvergedNodes } from './ca/root-rotation.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
 import type { WhyUnreachable } from './policy/reachable-manager.js'
-import { retiredFilesLoop } from './retired-files-loop.js'
-import { versionLoop } from './version-loop.js'
+import { createRetiredFilesLoop } from './retired-files-loop.js'
+import { createVersionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
 export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
@@ -226,7 +226,11 @@ export class Manager implements ManagerContext {
     // A follower may not have heard of a recent join or promotion yet, so it trusts a certificate that is newer than
     // the one in its store. The leader's store is always up to date.
     const mayBeNewer = certificate !== undefined && !this.isLeading
-    return presentRole(this.view, identity, mayBeNewer ? { certificate, nowMs: this.env.nowMs() } : undefined)
+    return getCurrentRole(
+      this.view,
+      identity,
+      mayBeNewer ? { certificate, nowMs: this.env.nowMs() } : undefined,
+    )
   }
 
   /** Calls `listener` when nodes are removed or change their role. */
@@ -272,7 +276,7 @@ export class Manager implements ManagerContext {
   get warnings(): readonly string[] {
     const cluster = getCluster(this.view)
     if (cluster?.rootCa.rotation === undefined) return []
-    const down = unconvergedNodes(this.view).filter(({ status }) => status.state !== 'ready')
+    const down = listUnconvergedNodes(this.view).filter(({ status }) => status.state !== 'ready')
     if (down.length === 0) return []
     const names = down.map(getHostname).join(', ')
     return [
@@ -425,30 +429,32 @@ export class Manager implements ManagerContext {
     const { env, getCallee, parts } = this
     return [
       ...orchestratorLoops,
-      allocatorLoop,
-      schedulerLoop,
-      rebalancerLoop,
-      dataSearchLoop(inspectThrough(env, getCallee)),
-      volumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
-      dataLocateLoop(inspectThrough(env, getCallee)),
-      dataReleaseLoop(inspectThrough(env, getCallee)),
-      idleDataLoop(inspectThrough(env, getCallee)),
-      keptVolumeLoop(inspectThrough(env, getCallee)),
-      dataMarkLoop(markThrough(getCallee)),
-      firstFailureLoop((...request) => this.logs(...request)),
-      overlapLoop((nodeId, taskId, signal) => getCallee(nodeId).call(overlapCall, { taskId }, { signal })),
-      deploymentLoop(
+      createAllocatorLoop,
+      createSchedulerLoop,
+      createRebalancerLoop,
+      createDataSearchLoop(inspectThrough(env, getCallee)),
+      createVolumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
+      createDataLocateLoop(inspectThrough(env, getCallee)),
+      createDataReleaseLoop(inspectThrough(env, getCallee)),
+      createIdleDataLoop(inspectThrough(env, getCallee)),
+      createKeptVolumeLoop(inspectThrough(env, getCallee)),
+      createDataMarkLoop(markThrough(getCallee)),
+      createFirstFailureLoop((...request) => this.logs(...request)),
+      createOverlapLoop((nodeId, taskId, signal) =>
+        getCallee(nodeId).call(overlapCall, { taskId }, { signal }),
+      ),
+      createDeploymentLoop(
         (...request) => this.logs(...request),
         [initCheck(this.view), ...parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])],
         parts,
       ),
-      retiredFilesLoop,
-      versionLoop,
-      encryptionLoop,
-      acknowledgementLoop(this),
+      createRetiredFilesLoop,
+      createVersionLoop,
+      createEncryptionLoop,
+      createAcknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),
-      roleLoop(this.members, this.nodeId),
-      rootRotationLoop,
+      createRoleLoop(this.members, this.nodeId),
+      createRootRotationLoop,
     ]
   }
 

@@ -1,10 +1,10 @@
-import { localDataLoop } from './data/record-loop.js'
-import { dependencyLoop } from './orchestrator/dependencies/dependency-loop.js'
-import { constraintEnforcer } from './orchestrator/enforcer/constraint-enforcer.js'
-import { volumeEnforcer } from './orchestrator/enforcer/volume-enforcer.js'
-import { jobLoop } from './orchestrator/jobs/job-loop.js'
-import { taskReaper } from './orchestrator/reaper/task-reaper.js'
-import { serviceLoop } from './orchestrator/service-loop.js'
+import { createLocalDataLoop } from './data/record-loop.js'
+import { createDependencyLoop } from './orchestrator/dependencies/dependency-loop.js'
+import { createConstraintEnforcer } from './orchestrator/enforcer/constraint-enforcer.js'
+import { createVolumeEnforcer } from './orchestrator/enforcer/volume-enforcer.js'
+import { createJobLoop } from './orchestrator/jobs/job-loop.js'
+import { createTaskReaper } from './orchestrator/reaper/task-reaper.js'
+import { createServiceLoop } from './orchestrator/service-loop.js'
 import { fitsAsReplacement } from './scheduler/index.js'
 
 /**
@@ -12,11 +12,11 @@ import { fitsAsReplacement } from './scheduler/index.js'
  * orchestrator and the scheduler must not import each other.
  */
 export const orchestratorLoops = [
-  serviceLoop(fitsAsReplacement),
-  jobLoop,
-  dependencyLoop,
-  constraintEnforcer,
-  volumeEnforcer,
-  localDataLoop,
-  taskReaper,
+  createServiceLoop(fitsAsReplacement),
+  createJobLoop,
+  createDependencyLoop,
+  createConstraintEnforcer,
+  createVolumeEnforcer,
+  createLocalDataLoop,
+  createTaskReaper,
 ]

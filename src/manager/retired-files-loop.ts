@@ -2,7 +2,7 @@ import type { TableName } from '../model/objects.js'
 import { referencesOf } from '../store/index-keys.js'
 import type { Tx, View } from '../store/store.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
-import { rollbackTargets } from './policy/revisions.js'
+import { listRollbackTargets } from './policy/revisions.js'
 
 /** The loop reads the history of all services, so it handles a burst of changes at once. */
 const delayMs = 1000
@@ -17,7 +17,7 @@ const watchedTables: readonly TableName[] = [
 ]
 
 /** Deletes the retired secrets and configs that nothing needs. See `Secret.isRetired`. */
-export const retiredFilesLoop: LoopFactory = ({ store, newQueue }) => {
+export const createRetiredFilesLoop: LoopFactory = ({ store, newQueue }) => {
   const queue = newQueue()
   return {
     name: 'retired secrets and configs',
@@ -41,7 +41,7 @@ function hasRetiredFiles({ secrets, configs }: View): boolean {
 
 function removeUnneeded(tx: Tx, kind: 'secret' | 'config'): void {
   const table = `${kind}s` as const
-  const neededForRollback = new Set(rollbackTargets(tx).flatMap(referencesOf[kind]))
+  const neededForRollback = new Set(listRollbackTargets(tx).flatMap(referencesOf[kind]))
   const volumeSecrets = tx.volumes.list().flatMap(({ spec }) => spec.Secrets ?? [])
   for (const { id, spec } of tx[table].by('state', 'retired')) {
     if (tx.services.countBy(kind, id) > 0 || volumeSecrets.some(({ Secret }) => Secret === id)) continue

@@ -9,7 +9,7 @@ import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import type { Tx } from '../store/store.js'
 
 /** Raises the cluster version to the highest one that all managers support. */
-export const versionLoop: LoopFactory = ({ env, store, newQueue }) => {
+export const createVersionLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   return {
     name: 'cluster version',

@@ -2,7 +2,7 @@ import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { listAnonymousTargets } from '../manager/data/anonymous.js'
-import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
+import { findDeclaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
@@ -28,7 +28,7 @@ import {
   runsOnlyOnce,
 } from '../model/tasks/task-predicates.js'
 import { TaskState } from '../model/tasks/task-state.js'
-import { findCopy, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
+import { findCopy, getCopyHostname, listTasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
 import { findActiveMove } from '../manager/data/moves.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
@@ -161,7 +161,7 @@ export class DrainPlanner {
     let replace = false
     for (const volume of volumes.map(parseVolumeName)) {
       const there = findCopy(view, volume, node.id)
-      const [replica] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(replicaName)]
+      const [replica] = [...(there?.users ?? []), ...listTasksUsing(view, volume, node.id).map(replicaName)]
       if (replica !== undefined)
         throw wrongState(`${replica} uses its own ${volumeKey(volume)} on ${hostname}`)
       // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
@@ -172,7 +172,7 @@ export class DrainPlanner {
         .by('replica', replica)
         .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, replica, copy))
       if (apart !== undefined)
-        throw wrongState(`${replica} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
+        throw wrongState(`${replica} also uses ${volumeKey(apart)} on ${getCopyHostname(view, apart)}`)
     }
     const tasks = this.#listTasks(volumes, node.id)
     for (const task of tasks) {
@@ -251,7 +251,7 @@ export class DrainPlanner {
    * default: the store has no record of them, and the user may not know that their files stay behind.
    */
   #listFilesLeftBehind(task: Task): readonly string[] {
-    const spec = declaringSpec(this.#view, task)
+    const spec = findDeclaringSpec(this.#view, task)
     const { Labels = {} } = spec
     const names: string[] = []
     for (const mount of listTaskMounts(task)) {

@@ -4,7 +4,7 @@ import { Type } from 'typebox'
 import { isHostCaller } from '../model/access/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
 import {
-  lastWorkingDeployment,
+  findLastWorkingDeployment,
   stackHistory,
   type StackState,
   findDeployment,
@@ -105,8 +105,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
 
   serve(app, operations.data, async ({ access, query }, reply) => {
     const { view } = await access.manager()
-    const { servicesWithData } = await import('../manager/data/services.js')
-    return sendJson(reply, { services: servicesWithData(view, query.stack, query.sources) })
+    const { listServicesWithData } = await import('../manager/data/services.js')
+    return sendJson(reply, { services: listServicesWithData(view, query.stack, query.sources) })
   })
 
   serve(app, operations.plan, async (request, reply) =>
@@ -155,7 +155,7 @@ async function sendHistory(
     }
     return Buffer.from(stringifyExact(deployment))
   }
-  const workingNumber = lastWorkingDeployment(view, stackName)
+  const workingNumber = findLastWorkingDeployment(view, stackName)
   const working = history.find(({ number }) => number === workingNumber)
   const rest = { stackName, rollbackTo: working && getDeploymentId(working) }
   const head = `${JSON.stringify(rest).slice(0, -1)},"deployments":[`
@@ -172,7 +172,7 @@ async function plan(context: RouteContext, request: StackRequest, makeDraft: Dra
   const { basis, changes, effects = [] } = await control.deployStack({ ...args, dryRun: true })
   const unplaced = await findUnplaced(context, access, { view: wholeView, clock: manager.clock }, changes)
   const notes = await checkData(context.env, access, view, stack)
-  const { volumeNotes } = await import('../manager/data/plan-notes.js')
+  const { listVolumeNotes } = await import('../manager/data/plan-notes.js')
   const release = { services: stack.services, message: messageText(draft.message) }
   const shown = changes.map((change) => describeChange(view, change, release))
   const networkWarning = reachWarning(view)
@@ -180,9 +180,9 @@ async function plan(context: RouteContext, request: StackRequest, makeDraft: Dra
     basis,
     changes: shown,
     effects,
-    volumeNotes: [
+    listVolumeNotes: [
       ...(draft.notesOn?.(shown) ?? []),
-      ...volumeNotes(view, stack.services, stack.dataNodes ?? []),
+      ...listVolumeNotes(view, stack.services, stack.dataNodes ?? []),
       ...notes,
     ],
     unplaced,

@@ -16,9 +16,9 @@ import { hasHealthCheck } from '../model/tasks/task-predicates.js'
 import { formatTime } from '../model/text/time.js'
 import {
   isSettled,
-  serviceState,
+  computeServiceState,
   serviceStateNames,
-  shownState,
+  getDisplayedState,
   unknownState,
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
@@ -110,7 +110,7 @@ export function describeServices(
 ) {
   const { view, nowMs } = facts
   const describeFully = (service: Service) => {
-    const state = serviceState(view, service, nowMs)
+    const state = computeServiceState(view, service, nowMs)
     // Compute the stage and outcome only if the request names a service or stack. It is too slow for a whole swarm.
     const progress = isNamed && {
       stage: findStage(view, service, nowMs),
@@ -120,7 +120,7 @@ export function describeServices(
     const cron = describeCronState(service, env.nowMs())
     const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
     return {
-      ...describe(view, service, shownState(service, state)),
+      ...describe(view, service, getDisplayedState(service, state)),
       ...progress,
       ...((isNamed || state.state === 'failing') && describeFirstFailure(view, service)),
       ...(dataMounts.length > 0 && { dataMounts }),

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
+import { listNetworksShortOfAddresses } from '../manager/allocator/address-use.js'
 import { getCluster } from '../model/cluster/cluster-of.js'
 import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
@@ -154,7 +154,7 @@ function buildSwarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: reado
   const managers = manager.view.nodes.list().filter(({ role }) => role === 'manager').length
   const warnings = [...status.warnings]
   if (managers === 2) warnings.push(twoManagersWarning)
-  for (const { spec } of networksShortOfAddresses(manager.view)) {
+  for (const { spec } of listNetworksShortOfAddresses(manager.view)) {
     warnings.push(
       `WARNING: network ${spec.Name} has less than a tenth of its addresses left. Move services to a larger network.`,
     )

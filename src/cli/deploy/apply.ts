@@ -120,7 +120,7 @@ export async function applyStack(
   const response = await calls.plan()
   const plan = {
     ...response,
-    volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
+    listVolumeNotes: [...newNotes(notes, response.changes), ...response.listVolumeNotes],
     warnings: [...warnings, ...response.warnings],
   }
   if (options.dryRun && options.format === 'json') {

@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { inSlices } from '../../env/turns.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { serviceState, shownState, unknownState } from '../../manager/orchestrator/index.js'
+import { computeServiceState, getDisplayedState, unknownState } from '../../manager/orchestrator/index.js'
 import type { ManagerBackend } from '../../routes/backend.js'
 
 /**
@@ -22,8 +22,9 @@ export async function formatServiceSeries(
     if (manager === undefined) return
     const labels = `service="${escapeLabelValue(service.spec.Name)}",stack="${escapeLabelValue(getStackName(service))}"`
     const current =
-      skipFailing(service.id, () => shownState(service, serviceState(manager.view, service, nowMs))) ??
-      unknownState
+      skipFailing(service.id, () =>
+        getDisplayedState(service, computeServiceState(manager.view, service, nowMs)),
+      ) ?? unknownState
     states.push(`skep_service_state{${labels},state="${current.state}"} 1`)
     running.push(`skep_service_running_tasks{${labels}} ${current.running}`)
     desired.push(`skep_service_desired_tasks{${labels}} ${current.desired}`)

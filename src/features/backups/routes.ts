@@ -4,11 +4,11 @@ import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
 import { listAnonymousTargets } from '../../manager/data/anonymous.js'
 import {
-  hostnameOfCopy,
+  getCopyHostname,
   isMissing,
   isRestorable,
-  serviceOfReplica,
-  specOfReplica,
+  findReplicaService,
+  findReplicaSpec,
 } from '../../manager/data/copies.js'
 import { restoreWarnings } from '../../manager/data/leases.js'
 import {
@@ -284,12 +284,12 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     const job = view.backups.get(name)
     const { run, last, isRequested } = job ?? {}
     const restoreId = lastRestores.get(name)
-    const service = serviceOfReplica(view, name)
+    const service = findReplicaService(view, name)
     const leftOut = [
       ...copies.flatMap((copy) => (isLeftOut(service, name, copy) ? copy.source : [])).toSorted(),
       ...(service && plan
         ? listAnonymousTargets(
-            specOfReplica(view, name) ?? service.spec,
+            findReplicaSpec(view, name) ?? service.spec,
             view.tasks.by('service', service.id),
           )
         : []),
@@ -300,7 +300,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
       saved: copies.flatMap((copy) => (isRestorable(view, name, copy) ? copy.source : [])).toSorted(),
       ...(leftOut.length > 0 && { leftOut }),
-      hostname: copies[0] === undefined ? '' : hostnameOfCopy(view, copies[0]),
+      hostname: copies[0] === undefined ? '' : getCopyHostname(view, copies[0]),
       schedule: plan?.schedule ?? '',
       ...(plan && !isRebuilding(view) && { nextRunAt: nextRun(plan.schedule) }),
       ...(plan?.kind === 'data' && { mode: plan.rules.mode }),

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { findOriginService } from '../control/services/create.js'
-import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
+import { checkNoOverlap, listStacksOfUsers } from '../control/users.js'
 import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from '../deployer-rules/admission.js'
 import { tooManyTasks } from '../deployer-rules/task-quota.js'
 
@@ -168,6 +168,6 @@ export function checkNewStacks(tx: Tx): void {
     if (change.table !== 'services') continue
     const before = change.before && getStackName(change.before)
     const after = change.after && getStackName(change.after)
-    if (after !== undefined && after !== before) checkNoOverlap(after, stacksOfUsers(tx))
+    if (after !== undefined && after !== before) checkNoOverlap(after, listStacksOfUsers(tx))
   }
 }

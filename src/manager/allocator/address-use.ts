@@ -52,7 +52,7 @@ export function countAddressUse(view: AddressView, network: Network): readonly S
 }
 
 /** Returns the networks that are low on addresses, for `docker info`. A cheap estimate rules out most first. */
-export function networksShortOfAddresses(view: AddressView): readonly Network[] {
+export function listNetworksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
     let smallestSize = Infinity
     for (const { subnet, range } of network.ipam?.configs ?? []) {

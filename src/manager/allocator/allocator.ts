@@ -502,7 +502,7 @@ function nextStatus({ spec, migrated }: NewObject<Task>) {
     : { state: TaskState.Running, message: 'started' }
 }
 
-export const allocatorLoop: LoopFactory = (context) => new Allocator(context)
+export const createAllocatorLoop: LoopFactory = (context) => new Allocator(context)
 
 /** Sorts networks so that ingress gets the first subnet. The others follow in order of creation. */
 function ingressFirst(view: View, ids: readonly string[]): readonly string[] {

@@ -15,7 +15,7 @@ import {
   type Signer,
 } from '../../ca/index.js'
 import { epochProblem } from '../../model/cluster/data-format.js'
-import { externalCaUrls } from '../control/root-ca.js'
+import { listExternalCaUrls } from '../control/root-ca.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
@@ -136,7 +136,7 @@ export class CaServer {
    */
   #externalCa({ rootCa, spec }: Cluster): ExternalCa | undefined {
     const { certPem, rotation } = rootCa
-    const urls = externalCaUrls(spec.CAConfig, certPem, rotation?.certPem ?? certPem)
+    const urls = listExternalCaUrls(spec.CAConfig, certPem, rotation?.certPem ?? certPem)
     if (urls.length === 0) return undefined
     const roots = rotation === undefined ? [certPem] : [certPem, rotation.certPem]
     return new ExternalCa(this.#env, { urls, credentials: this.#credentials(), roots })

@@ -19,7 +19,7 @@ const askAgainMs = 5000
  * renew them, a few at a time. Once all nodes have a certificate from the new root, it completes the rotation.
  * Behaviour: moby/swarmkit ca/reconciler.go, without its pauses.
  */
-export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
+export const createRootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   const askedAtMs = new Map<string, number>()
   /** Certificate of the issuer that the nodes were last asked to switch to. */
@@ -60,7 +60,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
     const isDone = await store.update((tx) => {
       const rootCa = tx.clusters.get(clusterId)?.rootCa
       if (rootCa?.rotation === undefined || !isDeepStrictEqual(rootCa, seen)) return false
-      if (unconvergedNodes(tx).length > 0) return false
+      if (listUnconvergedNodes(tx).length > 0) return false
       const { certPem, keyPem } = rootCa.rotation
       const { lastForcedRotation } = rootCa
       tx.update('clusters', clusterId, {
@@ -89,7 +89,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
       const issuerPem = rotation?.certPem ?? certPem
       if (issuerPem !== lastIssuerPem) askedAtMs.clear()
       lastIssuerPem = issuerPem
-      const others = unconvergedNodes(store.view)
+      const others = listUnconvergedNodes(store.view)
       if (rotation !== undefined && others.length === 0) {
         await finish(cluster.id, cluster.rootCa)
         return
@@ -106,7 +106,7 @@ function askToRenew(tx: Tx, id: string): void {
 }
 
 /** Returns the nodes whose certificates are not from the cluster's newest issuer, sorted by ID. */
-export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
+export function listUnconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = getCluster(view)
   if (cluster === undefined) return []
   const target = clusterTlsInfo(cluster.rootCa)

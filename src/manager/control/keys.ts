@@ -13,8 +13,8 @@ import { hasReached, type RotationStep } from '../../model/cluster/key-rotation.
 import type { RootCa } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import type { Tx } from '../../store/store.js'
-import { listStoredKeys, nextStep, type KeySource } from '../keys/inventory.js'
-import { rootObstacle, listNodesWithState } from '../keys/own-keys.js'
+import { listStoredKeys, planNextStep, type KeySource } from '../keys/inventory.js'
+import { findRootObstacle, listNodesWithState } from '../keys/own-keys.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -42,7 +42,7 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
 export function isDue(source: KeySource, step: RotationStep, nowMs: number): boolean {
   const { view } = source
   if (hasReached(existingCluster(view).keyRotation, step)) return false
-  const next = nextStep(view, listStoredKeys(source, nowMs))
+  const next = planNextStep(view, listStoredKeys(source, nowMs))
   if (next?.step !== step) throw wrongState(`the step ${next?.step ?? 'root'} must come before ${step}`)
   if (next.waitsFor.length > 0) throw wrongState(`the step ${step} waits for ${next.waitsFor.join('; ')}`)
   return true
@@ -62,7 +62,7 @@ function startRotation(env: Env, tx: Tx): void {
     const retiredPublicKey = node.dataPath?.publicKey
     if (retiredPublicKey !== undefined) tx.update('nodes', node.id, { retiredPublicKey })
   }
-  const keyPem = rootObstacle(cluster) === undefined ? rootCa.keyPem : undefined
+  const keyPem = findRootObstacle(cluster) === undefined ? rootCa.keyPem : undefined
   tx.update('clusters', id, {
     // The end of the root's rotation replaces the tokens again, but a node that is down can delay that.
     joinTokens: {

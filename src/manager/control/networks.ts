@@ -10,8 +10,8 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, isLive } from '../../model/tasks/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { Tx } from '../../store/store.js'
-import { dropEarlierReleases, servicesNeeding, listSpecsInUse } from '../policy/good-release.js'
-import { ingressNetwork, needsIngress } from '../policy/ingress.js'
+import { dropEarlierReleases, listServicesNeeding, listSpecsInUse } from '../policy/good-release.js'
+import { findIngressNetwork, needsIngress } from '../policy/ingress.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findNetwork } from './lookup.js'
@@ -46,7 +46,7 @@ export function addNetwork(
   }
   validateNetworkSpec(spec, isPlugin)
   if (name.toLowerCase() === proxyNetwork.name) checkProxyNetwork(id, spec)
-  const ingress = spec.Ingress === true ? ingressNetwork(tx) : undefined
+  const ingress = spec.Ingress === true ? findIngressNetwork(tx) : undefined
   if (ingress !== undefined) {
     throw clusterError('AlreadyExists', `ingress network (${ingress.id}) is already present`)
   }
@@ -76,13 +76,13 @@ export function removeNetwork(tx: Tx, { id: ref }: { readonly id: string }): voi
   dropEarlierReleases(tx, (spec) =>
     network.spec.Ingress === true ? needsIngress(spec) : referencesOf.network(spec).includes(network.id),
   )
-  const obstacle = obstacleToRemoval(tx, network)
+  const obstacle = findObstacleToRemoval(tx, network)
   if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
   tx.remove('networks', network.id)
 }
 
 /** Returns Docker's error text if the network cannot be removed, otherwise undefined. */
-export function obstacleToRemoval(
+export function findObstacleToRemoval(
   tx: Tx,
   { id, spec }: Network,
   visibility = tx.visibility,
@@ -96,7 +96,7 @@ export function obstacleToRemoval(
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
     return `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`
   }
-  const [service] = servicesNeeding(tx, 'network', id)
+  const [service] = listServicesNeeding(tx, 'network', id)
   if (service !== undefined) return `network ${id} is in use by ${describeService(service)}`
   // Ignores tasks of removed services. They are about to stop, even if their desired state does not show it yet.
   const isOfRemovedService = ({ serviceId }: Task) =>

@@ -6,7 +6,7 @@ import type { Secret, Service } from '../../model/objects.js'
 import type { SecretSpec, WithName } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { Tx } from '../../store/store.js'
-import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
+import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { admitService, type ControlContext } from './context.js'
 
 type Kind = 'secret' | 'config'
@@ -66,7 +66,7 @@ function checkDeployerMayReplace(
 ): void {
   const users = [current, ...retired].flatMap(({ id }) => tx.services.by(kind, id))
   const isProtected = (service: Service) =>
-    getStackName(service) !== getStackName(current) || obstacleToDeployer(tx, service.spec) !== undefined
+    getStackName(service) !== getStackName(current) || findObstacleToDeployer(tx, service.spec) !== undefined
   if (sites.length === 0 && !users.some(isProtected)) return
   const user = sites.length > 0 ? 'a site' : 'a service that you cannot change'
   throw new SwarmError(

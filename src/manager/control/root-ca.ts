@@ -31,7 +31,11 @@ interface NextRoot {
  * Returns the URLs of the external CAs that sign with the root `certPem`. A CA without `CACert` uses the current root.
  * Behaviour: moby/swarmkit ca/server.go, filterExternalCAURLS.
  */
-export function externalCaUrls(config: CAConfig | undefined, currentPem: string, certPem: string): string[] {
+export function listExternalCaUrls(
+  config: CAConfig | undefined,
+  currentPem: string,
+  certPem: string,
+): string[] {
   const requested = normalizePem(certPem)
   const urls: string[] = []
   for (const { CACert, URL: url } of config?.ExternalCAs ?? []) {
@@ -47,7 +51,11 @@ export function externalCaUrls(config: CAConfig | undefined, currentPem: string,
  * current root cannot sign the new one.
  * Behaviour and texts: moby/swarmkit manager/controlapi/ca_rotation.go, validateCAConfig.
  */
-export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: CAConfig): Promise<RootCa> {
+export async function planNextRootCa(
+  context: ControlContext,
+  rootCa: RootCa,
+  sent: CAConfig,
+): Promise<RootCa> {
   const current = normalizePem(rootCa.certPem)
   const certPem = normalizePem(sent.SigningCACert ?? '')
   const keyPem = sent.SigningCAKey === '' ? undefined : sent.SigningCAKey
@@ -56,7 +64,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
     throw badSpec(keyAloneText)
   }
   const requireExternalCa = (root: string, word: string) =>
-    checkExternalCa(context, externalCaUrls(sent, current, root), root, word)
+    checkExternalCa(context, listExternalCaUrls(sent, current, root), root, word)
   const rotationTo = async (next: NextRoot): Promise<RootCa> => ({
     ...rootCa,
     lastForcedRotation,
@@ -101,7 +109,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
 
 /**
  * Returns the root CA of a new swarm: the one that the user supplies, or a generated one.
- * @throws {SwarmError} InvalidArgument, like `nextRootCa`.
+ * @throws {SwarmError} InvalidArgument, like `planNextRootCa`.
  */
 export function firstRoot(env: Env, sent: CAConfig): { readonly certPem: string; readonly keyPem: string } {
   const certPem = normalizePem(sent.SigningCACert ?? '')
@@ -175,7 +183,7 @@ async function crossSigned(
     throw badSpec('rotating from one external CA to a different external CA is not supported')
   }
   const nextSigner = createSigner(next.certPem, next.keyPem)
-  const external = externalCa(context, externalCaUrls(sent, current, current), current)
+  const external = externalCa(context, listExternalCaUrls(sent, current, current), current)
   return orFail(context, async () => normalizePem((await external?.crossSign(nextSigner)) ?? ''))
 }
 

@@ -13,7 +13,7 @@ import {
 } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
-import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'
+import { dropEarlierReleases, listServicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
@@ -29,7 +29,7 @@ type Kind = 'secret' | 'config'
 const limitBytes = { secret: 512_000, config: 1_024_000 } as const
 
 export async function createFile({ env, store }: ControlContext, kind: Kind, sent: SecretSpec) {
-  const spec = kind === 'secret' ? checkedSecret(sent) : checkedConfig(sent)
+  const spec = kind === 'secret' ? checkSecretSpec(sent) : checkConfigSpec(sent)
   const id = newId(env)
   await store.update((tx) => {
     if (tx[`${kind}s`].by('name', spec.Name.toLowerCase()).length > 0)
@@ -43,7 +43,7 @@ export async function createFile({ env, store }: ControlContext, kind: Kind, sen
  * Validates a secret's spec and returns its stored form.
  * @throws {SwarmError} InvalidArgument if the spec is invalid; Unknown if it names a secret driver (not supported).
  */
-export function checkedSecret(sent: SecretSpec): WithName<SecretSpec> {
+export function checkSecretSpec(sent: SecretSpec): WithName<SecretSpec> {
   const spec = canonical(SecretSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
   if (spec.Driver !== undefined) {
@@ -58,7 +58,7 @@ export function checkedSecret(sent: SecretSpec): WithName<SecretSpec> {
 }
 
 /** Validates a config's spec and returns its stored form. @throws {SwarmError} InvalidArgument. */
-export function checkedConfig(sent: ConfigSpec): WithName<ConfigSpec> {
+export function checkConfigSpec(sent: ConfigSpec): WithName<ConfigSpec> {
   const spec = canonical(ConfigSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
   checkSize('config', spec.Data)
@@ -73,7 +73,7 @@ export function updateFile(
 ): void {
   const file = findFile(tx, kind, ref)
   if (isEditByStack(file, spec)) {
-    const checked = kind === 'secret' ? checkedSecret(spec) : checkedConfig(spec)
+    const checked = kind === 'secret' ? checkSecretSpec(spec) : checkConfigSpec(spec)
     checkVersion(file, version)
     replaceFile(context, tx, kind, file, checked)
     return
@@ -114,13 +114,13 @@ function replaceLabels<S extends SecretSpec | ConfigSpec>(current: S, next: Conf
 export function removeFile(parts: readonly ControlPart[], tx: Tx, kind: Kind, ref: string): void {
   const file = findFile(tx, kind, ref)
   dropEarlierReleases(tx, (spec) => referencesOf[kind](spec).includes(file.id))
-  const obstacle = obstacleToFileRemoval(parts, tx, kind, file)
+  const obstacle = findObstacleToFileRemoval(parts, tx, kind, file)
   if (obstacle !== undefined) throw badSpec(obstacle)
   tx.remove(`${kind}s`, file.id)
 }
 
 /** Returns Docker's error text if the secret or config is in use, otherwise undefined. */
-export function obstacleToFileRemoval(
+export function findObstacleToFileRemoval(
   parts: readonly ControlPart[],
   tx: Tx,
   kind: Kind,
@@ -128,7 +128,7 @@ export function obstacleToFileRemoval(
 ): string | undefined {
   const others =
     kind === 'secret' && !isRetired ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
-  const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((service) =>
+  const names = [...new Set([...listServicesNeeding(tx, kind, id), ...others])].map((service) =>
     tx.visibility.includes(getStackName(service)) ? service.spec.Name : hidden,
   )
   if (names.length > 0)

@@ -5,7 +5,7 @@ import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
-import { isSettled, serviceState, explainAutoRollback } from '../orchestrator/status/service-state.js'
+import { isSettled, computeServiceState, explainAutoRollback } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import {
   listAttempts,
@@ -93,7 +93,7 @@ export function checkIsLatest(view: View, stack: string, id: string): void {
  * Returns the number of the last working deployment before the stack's current state. After a rollback, that is the
  * rollback itself: a repeated command must not bring back the release that the first one has undone.
  */
-export function lastWorkingDeployment(view: View, stack: string): number | undefined {
+export function findLastWorkingDeployment(view: View, stack: string): number | undefined {
   const { number: now = 0, attempt } = findLastRequested(view, stack) ?? {}
   if (attempt?.isRollback) return now
   return listGoodDeployments(view, stack).findLast(({ number }) => number < now)?.number
@@ -125,7 +125,7 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
 
   // The separate updates count as a working deployment if all services have settled since.
   const isWorking = listStackServices(tx, stack).every(
-    (service) => service.cron !== undefined || isSettled(serviceState(tx, service, tx.clusterMs)),
+    (service) => service.cron !== undefined || isSettled(computeServiceState(tx, service, tx.clusterMs)),
   )
   if (isWorking) return changed.number
   return last?.attempt?.isRepaired ? last.attempt.lastGood : last?.number
@@ -134,7 +134,7 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
 /** Whether a deployment lacks only its monitor period. `skep up` does not wait for that, so the next one may come first. */
 function servesSoFar(tx: Tx, deployment: Attempted): boolean {
   const serves = (service: Service) =>
-    ['scheduled', 'stopped'].includes(serviceState(tx, service, tx.clusterMs).state) ||
+    ['scheduled', 'stopped'].includes(computeServiceState(tx, service, tx.clusterMs).state) ||
     hasReached(tx, service, 'serving', tx.clusterMs)
   const { state, cause } = deployment.attempt
   if (state !== 'running' || cause !== undefined) return false
@@ -168,7 +168,7 @@ export function beginDeployment(
   stack: string,
   { nonce, model, sources, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
 ): void {
-  const allResumed = [...new Set([...resumed, ...stillResumed(tx, stack, lastGood)])]
+  const allResumed = [...new Set([...resumed, ...listResumedServices(tx, stack, lastGood)])]
   const pruned = listDeferredRemovals(tx, dropped)
   const changed = findChangedState(tx, stack, tx.nowMs, pruned)
   if (changed !== undefined) storeEntry(tx, { ...changed, ...(author && { author }) })
@@ -237,7 +237,11 @@ function listDeferredRemovals(tx: Tx, dropped: readonly StackChange[]): Pruned[]
 }
 
 /** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */
-export function stillResumed(view: View, stack: string, lastGood: number | undefined): readonly string[] {
+export function listResumedServices(
+  view: View,
+  stack: string,
+  lastGood: number | undefined,
+): readonly string[] {
   const running = findRunningDeployment(view, stack)
   if (running === undefined || running.number === lastGood) return []
   return running.attempt.resumed ?? []

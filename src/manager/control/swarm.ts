@@ -14,7 +14,7 @@ import { listNodesWithoutWireGuard } from '../policy/encryption.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { pruneBlacklist } from './nodes.js'
-import { nextRootCa } from './root-ca.js'
+import { planNextRootCa } from './root-ca.js'
 import { ensureAccessCa } from './users.js'
 
 const hourNanos = 3600e9
@@ -34,7 +34,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
   // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
     const { rootCa: before } = existingCluster(context.store.view)
-    const rootCa = await nextRootCa(context, before, args.spec.CAConfig ?? {})
+    const rootCa = await planNextRootCa(context, before, args.spec.CAConfig ?? {})
     isDone = await context.store.update((tx) => write(tx, before, rootCa))
   }
 

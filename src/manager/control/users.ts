@@ -123,7 +123,7 @@ export function checkNoOverlap(stack: string, others: readonly string[]): void {
 }
 
 /** Returns the stacks that have a deployer or a viewer of their own. */
-export function stacksOfUsers(tx: Tx): readonly string[] {
+export function listStacksOfUsers(tx: Tx): readonly string[] {
   return tx.users.list().flatMap(({ stacks }) => stacks)
 }
 
@@ -133,7 +133,7 @@ function checkStackName(tx: Tx, stack: string): void {
   const existing = [tx.services, tx.removedServices, tx.networks, tx.secrets, tx.configs].flatMap((table) =>
     table.unsorted().flatMap((object) => getStackName(object) ?? []),
   )
-  checkNoOverlap(stack, [...new Set([...existing, ...stacksOfUsers(tx)])])
+  checkNoOverlap(stack, [...new Set([...existing, ...listStacksOfUsers(tx)])])
 }
 
 const isTaskLimit = (grant: string) => grant.startsWith('tasks=')

@@ -27,7 +27,7 @@ import { argv } from '../../model/text/shell.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { listCopies, findCopy, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
+import { listCopies, findCopy, findReplicaService, findReplicaSpec, listTasksUsing } from '../data/copies.js'
 import { hasRestoredDump } from '../data/leases.js'
 import { listTaskDataMounts, mayMount } from '../data/mounts.js'
 import { abandonMove, findActiveMove, mustNotBeMoving } from '../data/moves.js'
@@ -140,7 +140,7 @@ export function cancelVolumeMove(tx: Tx, { ref }: WriteArgs<'cancelVolumeMove'>)
  * Returns the volume's only copy, which is the source of a move without `--from`.
  * @throws {SwarmError} NotFound if there is no copy; FailedPrecondition if there are several.
  */
-export function onlyCopy<Copy extends { readonly hostname: string }>(
+export function requireOnlyCopy<Copy extends { readonly hostname: string }>(
   name: string,
   copies: readonly Copy[],
 ): Copy {
@@ -160,7 +160,7 @@ function findNewestCopies(view: View, volume: VolumeName): readonly LocalVolume[
 }
 
 function findNodeOfOnlyCopy(view: View, name: string): Node {
-  const { nodeId, hostname } = onlyCopy(name, findNewestCopies(view, parseVolumeName(name)))
+  const { nodeId, hostname } = requireOnlyCopy(name, findNewestCopies(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
   throw errorWithRemedies(
@@ -229,10 +229,10 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   if (arriving.length === 0) return
   const residents = [
     ...(findCopy(view, volume, target.id)?.users ?? []),
-    ...tasksUsing(view, volume, target.id).map(replicaName),
+    ...listTasksUsing(view, volume, target.id).map(replicaName),
   ]
   const isMerged = (replica: string) =>
-    getPlacement(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
+    getPlacement(findReplicaService(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
     arriving.some((other) => parseServiceName(other) === parseServiceName(replica))
   const hasSlot = (replica: string) => (parseSlot(replica) ?? 0) > 0
   const resident = residents.find(
@@ -250,10 +250,10 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
  */
 function checkServices(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
-  const running = tasksUsing(view, volume, source.id).map(replicaName)
+  const running = listTasksUsing(view, volume, source.id).map(replicaName)
   const recorded = findCopy(view, volume, source.id)?.users ?? []
   for (const replica of new Set([...running, ...recorded])) {
-    const spec = specOfReplica(view, replica)
+    const spec = findReplicaSpec(view, replica)
     const obstacle = spec && findMoveObstacle(spec, volume, target)
     if (obstacle !== undefined) {
       throw wrongState(`service ${parseServiceName(replica)} cannot follow volume ${name}: ${obstacle}`)

@@ -16,7 +16,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { findOpenDeployment } from '../policy/deployments.js'
-import { findCopy, tasksUsing } from './copies.js'
+import { findCopy, listTasksUsing } from './copies.js'
 import { mountsCopy, listNonLocalMounts } from './mounts.js'
 import { mayHaveStarted } from '../policy/current-task.js'
 
@@ -101,7 +101,7 @@ function hasRun(task: Task): boolean {
  */
 function wouldStartWithData(view: View, old: Service, copy: LocalVolume): boolean {
   const oldImage = identifyImage(old.spec.TaskTemplate)
-  for (const task of tasksUsing(view, copy, copy.nodeId)) {
+  for (const task of listTasksUsing(view, copy, copy.nodeId)) {
     const hasOldImage = task.serviceId === old.id && identifyImage(task.spec) === oldImage
     if (hasOldImage && runsAsDesired(task)) return false
   }

@@ -16,7 +16,7 @@ import {
 } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
-import { listDroppedMounts, servicesWithData } from './services.js'
+import { listDroppedMounts, listServicesWithData } from './services.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** A change of a stack, or of one service. */
@@ -42,7 +42,7 @@ export function stackChange(
   after: readonly ServiceSpec[],
 ): Pick<DataChange, 'before' | 'after' | 'created'> {
   const created = after.filter(({ Name = '' }) => view.services.countBy('name', Name.toLowerCase()) === 0)
-  return { before: servicesWithData(view, stack), after, created }
+  return { before: listServicesWithData(view, stack), after, created }
 }
 
 /**

@@ -24,8 +24,8 @@ import {
   findCopy,
   isAbandoned,
   isUnknown,
-  serviceOfReplica,
-  tasksUsing,
+  findReplicaService,
+  listTasksUsing,
   wasPruned,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
@@ -87,7 +87,7 @@ function listUses(view: View, services: readonly ServiceSpec[], dataNodes: reado
   for (const spec of services) {
     for (const mount of listDataMounts(spec)) {
       if (isTemplate(mount) || readsPath(mount)) continue
-      const deployed = serviceOfReplica(view, spec.Name ?? '')
+      const deployed = findReplicaService(view, spec.Name ?? '')
       const isFirstStart = isNewTo(deployed?.id, listCopies(view, mount))
       const dataNode = dataNodes.find(
         ({ serviceName, target }) => serviceName === spec.Name && target === mount.target,
@@ -119,7 +119,7 @@ function judgeKnown(
     // The user has removed both the service and its volume, so the new service starts empty.
     if (isAbandoned(view, copy) && wasPruned(copy, facts)) continue
     // A running task may have renewed its marker since the node responded.
-    if (tasksUsing(view, volume, node.id).some(isRunning)) continue
+    if (listTasksUsing(view, volume, node.id).some(isRunning)) continue
     const mismatch = mismatchText(volume, getHostname(node), facts, { marker: copy.marker })
     if (mismatch !== undefined) refusals.push(mismatch)
   }
@@ -195,7 +195,7 @@ function isAlreadyPlaced(
   const names = uses.map(({ spec }) => spec.Name)
   const runsService = (task: Task) =>
     isDesired(task) && isRunning(task) && names.includes(task.serviceAnnotations.name)
-  const nodesInUse = responses.filter(({ node }) => tasksUsing(view, volume, node.id).some(runsService))
+  const nodesInUse = responses.filter(({ node }) => listTasksUsing(view, volume, node.id).some(runsService))
   if (nodesInUse.length === 1) return true
   return names.some((name) => view.localVolumes.countBy('replica', `${name}.1`) > 0)
 }

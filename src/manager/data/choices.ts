@@ -30,13 +30,13 @@ import {
   findCopy,
   ensureCopy,
   handOver,
-  hostnameOfCopy,
+  getCopyHostname,
   inUse,
   replaceTasks,
   markCopyOld,
-  serviceOfReplica,
+  findReplicaService,
   takesTasks,
-  tasksUsing,
+  listTasksUsing,
 } from './copies.js'
 import { setKeptState } from './kept-volumes.js'
 import { listCopiesToRead, wantsOneCopy } from './locations.js'
@@ -127,7 +127,7 @@ export function switchTo(
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
 function keepApart(view: View, a: string, b: string): boolean {
   if (a === b || parseServiceName(a) !== parseServiceName(b) || parseSlot(a) === undefined) return false
-  return !wantsOneCopy(serviceOfReplica(view, a)?.spec ?? {})
+  return !wantsOneCopy(findReplicaService(view, a)?.spec ?? {})
 }
 
 /** See `Control.forgetVolume`. */
@@ -142,7 +142,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
       const remaining = leaveMounts(tx, copy, dropped)
       if (remaining.users.length > 0) continue
     }
-    const task = tasksUsing(tx, copy, copy.nodeId).find(
+    const task = listTasksUsing(tx, copy, copy.nodeId).find(
       (task) => isDesired(task) && isRunning(task) && copy.users.includes(replicaName(task)),
     )
     if (task !== undefined && keepsTasks(tx, copy)) {
@@ -279,7 +279,7 @@ function chooseCopiesToForget(view: View, volume: VolumeName): readonly LocalVol
 function findCopiesOnNode(view: View, volume: VolumeName, node: string): readonly LocalVolume[] {
   const copies = listCopies(view, volume)
   const exact = copies.filter((copy) =>
-    [copy.nodeId, copy.hostname, hostnameOfCopy(view, copy)].includes(node),
+    [copy.nodeId, copy.hostname, getCopyHostname(view, copy)].includes(node),
   )
   const named = exact.length > 0 ? exact : copies.filter(({ nodeId }) => nodeId.startsWith(node))
   const relevant = named.length > 1 ? named.filter(isCurrent) : named

@@ -35,13 +35,13 @@ import {
   listCopies,
   findCopy,
   findLock,
-  hostnameOfCopy,
-  readyNodeWithHostname,
+  getCopyHostname,
+  findReadyNode,
   takesTasks,
   findFirstLock,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
-import { listTaskDataMounts, declaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
+import { listTaskDataMounts, findDeclaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
 import { findTaskSharingResources } from '../policy/successors.js'
 import {
   countNeededCopies,
@@ -175,7 +175,7 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
       ...(wasOnShare(view, task, mount) && { wasOnShare: true as const }),
     }
     if (copy === undefined) {
-      const isGlobalService = isGlobal(declaringSpec(view, task))
+      const isGlobalService = isGlobal(findDeclaringSpec(view, task))
       const isRecordedElsewhere = !isGlobalService && listCopies(view, mount).some(({ isFound }) => !isFound)
       return isRecordedElsewhere ? { ...expected, mustBeNew: true } : expected
     }
@@ -302,7 +302,7 @@ function chooseCopy(
   if (apart !== undefined) return wait(explainSplitData(first, apart, context))
 
   // A search has found the files on more nodes than the service needs, so the user must choose.
-  const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
+  const hostnames = new Map(complete.map((copy) => [copy.nodeId, getCopyHostname(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
   if (complete.every(({ isFound }) => isFound) && hostnames.size > countNeededCopies(spec))
     return wait({ kind: 'ambiguous', volume: volumeName(first), hostnames: [...hostnames.values()] })
@@ -337,7 +337,7 @@ function explainUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceCont
   const copy = copyName(view, record)
   const node = view.nodes.get(copy.nodeId)
   if (node === undefined || node.status.state === 'down') {
-    const namesake = readyNodeWithHostname(view, copy)
+    const namesake = findReadyNode(view, copy)
     return { kind: node ? 'down' : 'removed', copy, ...(namesake && { sameHostnameNodeId: namesake.id }) }
   }
   const { Availability = 'active' } = node.spec
@@ -350,7 +350,7 @@ const volumeName = ({ type, source }: VolumeName): VolumeName => ({ type, source
 const copyName = (view: View, copy: LocalVolume): Copy => ({
   ...volumeName(copy),
   nodeId: copy.nodeId,
-  hostname: hostnameOfCopy(view, copy),
+  hostname: getCopyHostname(view, copy),
 })
 
 /**

@@ -176,17 +176,17 @@ export function findReplicaCopy(view: View, replica: string, key: string): Local
 }
 
 /** Returns the host name of the node that has a copy, or its last known name if the node was removed. */
-export function hostnameOfCopy(view: View, { nodeId, hostname }: Copy): string {
+export function getCopyHostname(view: View, { nodeId, hostname }: Copy): string {
   return view.nodes.get(nodeId)?.description?.Hostname || hostname
 }
 
 /** Finds a ready node with the hostname of the copy's node. A host that joins again is a new node with its old name. */
-export function readyNodeWithHostname(view: View, { hostname }: Copy): Node | undefined {
+export function findReadyNode(view: View, { hostname }: Copy): Node | undefined {
   return view.nodes.by('name', hostname.toLowerCase()).find(({ status }) => status.state === 'ready')
 }
 
 /** Returns the service of a replica such as `db.1`, unless it was removed. */
-export function serviceOfReplica(view: View, replica: string): Service | undefined {
+export function findReplicaService(view: View, replica: string): Service | undefined {
   return view.services.by('name', parseServiceName(replica).toLowerCase())[0]
 }
 
@@ -203,7 +203,11 @@ export function recordMarkers(tx: Tx, task: Task): void {
 }
 
 /** Returns the tasks on a node that mount the volume and may still be running. */
-export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId: string): readonly Task[] {
+export function listTasksUsing(
+  view: Pick<View, 'tasks'>,
+  volume: VolumeName,
+  nodeId: string,
+): readonly Task[] {
   return view.tasks
     .by('localVolume', volumeKey(volume))
     .filter((task) => task.nodeId === nodeId && mayRun(task))
@@ -287,7 +291,7 @@ export function listBackups(view: View, name: string): readonly BackupJob[] {
 /** Whether a replica may start on its backup of a volume or path. */
 export function isRestorable(view: View, replica: string, volume: VolumeName): boolean {
   const isSaved = view.backups.get(replica)?.volumes.includes(volume.source) === true
-  return isSaved && !isLeftOut(serviceOfReplica(view, replica), replica, volume)
+  return isSaved && !isLeftOut(findReplicaService(view, replica), replica, volume)
 }
 
 /** Whether a copy is missing, and the backup target has not yet listed its backups of that copy. */
@@ -327,8 +331,8 @@ export function wasPruned({ type, marker, isUnconfirmed }: LocalVolume, facts: D
 }
 
 /** Returns the spec of a replica's next task, which may be that of an earlier release. */
-export function specOfReplica(view: View, replica: string): Service['spec'] | undefined {
-  const service = serviceOfReplica(view, replica)
+export function findReplicaSpec(view: View, replica: string): Service['spec'] | undefined {
+  const service = findReplicaService(view, replica)
   if (service === undefined || earlierReleases(service).length === 0) return service?.spec
   const task = view.tasks.by('service', service.id).find((task) => replicaName(task) === replica)
   if (task === undefined) return service.spec

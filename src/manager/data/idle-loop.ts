@@ -3,7 +3,7 @@ import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
-import { serviceOfReplica, tasksUsing } from './copies.js'
+import { findReplicaService, listTasksUsing } from './copies.js'
 import { hasStarted } from './mounts.js'
 
 /** How often to check a copy. A mismatched one comes sooner, so that the status recovers once its files are back. */
@@ -15,13 +15,13 @@ function isIdle(view: View, copy: LocalVolume): boolean {
     copy.marker?.hasFiles === true &&
     copy.lock === undefined &&
     copy.isUnconfirmed !== true &&
-    copy.users.some((replica) => serviceOfReplica(view, replica)) &&
-    !tasksUsing(view, copy, copy.nodeId).some(hasStarted)
+    copy.users.some((replica) => findReplicaService(view, replica)) &&
+    !listTasksUsing(view, copy, copy.nodeId).some(hasStarted)
   )
 }
 
 /** Checks the data of stopped services and cron jobs, so that a user hears of a prune before the next start. */
-export function idleDataLoop(inspect: InspectData): LoopFactory {
+export function createIdleDataLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue()

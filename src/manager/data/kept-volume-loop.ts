@@ -11,7 +11,7 @@ const backoff = { firstMs: 500, maxMs: 30_000 }
 const recheckMs = 300_000
 
 /** Records the anonymous volumes that replicas leave behind, and asks their nodes whether they have data. */
-export function keptVolumeLoop(inspect: InspectData): LoopFactory {
+export function createKeptVolumeLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue, readEach }) => {
     const { view } = store
     const services = newQueue()

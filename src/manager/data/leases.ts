@@ -5,7 +5,7 @@ import { parseVolumeName, parseServiceName, type VolumeName } from '../../model/
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
-import { listCopies, findCopy, serviceOfReplica } from './copies.js'
+import { listCopies, findCopy, findReplicaService } from './copies.js'
 
 type Source = Pick<VolumeMove, 'volumes' | 'from'>
 
@@ -65,7 +65,7 @@ export function hasReturned(view: View, { from, outage }: VolumeMove): boolean {
  * to load, and which the next backup overwrites.
  */
 export function mayRestoreDump(view: View, replica: string, { failover }: Restore): boolean {
-  const service = serviceOfReplica(view, replica)
+  const service = findReplicaService(view, replica)
   return !failover && parseBackupRules(service?.spec.Labels)?.before !== undefined
 }
 
@@ -75,7 +75,7 @@ export function hasRestoredDump(view: View, replica: string, move: VolumeMove): 
   return (move.recovery?.sinceMs ?? 0) > savedAtMs && mayRestoreDump(view, replica, move)
 }
 
-export function oldWriterText({ from, restore }: Restore): string {
+export function formatOldWriter({ from, restore }: Restore): string {
   return `the old task of ${restore?.replica} may still run and write on ${from.hostname}, because no lease of skep.failover stops it: make sure that this host is off`
 }
 
@@ -86,7 +86,7 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const { replica, snapshot, jobs = [], rerunsJobs } = restore
   const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${formatSecond(outage.lostAtMs)}`
   const warnings = [`${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`]
-  if (outage?.mayStillWrite ?? mayStillWrite(view, move)) warnings.push(oldWriterText(move))
+  if (outage?.mayStillWrite ?? mayStillWrite(view, move)) warnings.push(formatOldWriter(move))
   if (mayRestoreDump(view, replica, move)) {
     const command = inline(argv('skep backup now', parseServiceName(replica)))
     warnings.push(

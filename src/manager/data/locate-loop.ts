@@ -7,7 +7,7 @@ import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { switchTo } from './choices.js'
-import { confirmed, ensureCopy, hasRejoined, serviceOfReplica, specOfReplica } from './copies.js'
+import { confirmed, ensureCopy, hasRejoined, findReplicaService, findReplicaSpec } from './copies.js'
 import { locate, showsNewerFiles } from './locate.js'
 import { askNodes, type SearchResponse } from './search.js'
 
@@ -21,7 +21,7 @@ const maxTries = 4
  * or has joined again. It repeats the question after a restore, because a user may put the files back. A node
  * that a restored swarm could not ask delays nothing, and is asked when it returns.
  */
-export function dataLocateLoop(inspect: InspectData): LoopFactory {
+export function createDataLocateLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue(backoff)
@@ -88,7 +88,7 @@ function needsLocating(view: View, { isUnconfirmed, users, nodeId, lock }: Local
 /** Whether to ask this node for the data. It must meet the constraints, or any node could claim any data. */
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
   const suits = (replica: string) =>
-    [specOfReplica(view, replica), serviceOfReplica(view, replica)?.spec].some((spec) =>
+    [findReplicaSpec(view, replica), findReplicaService(view, replica)?.spec].some((spec) =>
       nodeMatches(parseStoredConstraints(spec?.TaskTemplate?.Placement), node),
     )
   return node.id === nodeId || (node.witness !== true && users.every(suits))
@@ -117,7 +117,7 @@ function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsF
   const seenOn = result.kind === 'missing' ? result.seenOn : undefined
   if (seenOn?.nodeId !== copy.seenOn?.nodeId) tx.update('localVolumes', id, { seenOn })
   // Nobody waits for the data of a removed service.
-  return copy.isUnconfirmed !== true || !copy.users.some((replica) => serviceOfReplica(tx, replica))
+  return copy.isUnconfirmed !== true || !copy.users.some((replica) => findReplicaService(tx, replica))
 }
 
 /**

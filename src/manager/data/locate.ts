@@ -9,7 +9,7 @@ import {
 import type { Node } from '../../model/objects/node.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
+import { findCopy, isOnHost, findReplicaService } from './copies.js'
 import { countNeededCopies } from './locations.js'
 import { abandonMove } from './moves.js'
 import { mayRespond, type SearchResponse } from './search.js'
@@ -146,5 +146,5 @@ export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: 
  * replica's.
  */
 function hasOneCopy(view: View, { users }: LocalVolume): boolean {
-  return users.every((replica) => countNeededCopies(serviceOfReplica(view, replica)?.spec ?? {}) <= 1)
+  return users.every((replica) => countNeededCopies(findReplicaService(view, replica)?.spec ?? {}) <= 1)
 }

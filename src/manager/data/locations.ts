@@ -26,14 +26,14 @@ import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import {
   listCopies,
   findReplicaCopy,
-  hostnameOfCopy,
+  getCopyHostname,
   isUnknown,
-  serviceOfReplica,
-  tasksUsing,
+  findReplicaService,
+  listTasksUsing,
   wasRemoved,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
-import { listTaskDataMounts, declaringSpec, inheritsData, isNonLocal } from './mounts.js'
+import { listTaskDataMounts, findDeclaringSpec, inheritsData, isNonLocal } from './mounts.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface DataLocation {
@@ -52,7 +52,7 @@ export interface DataLocation {
 
 /** Returns which nodes hold a task's data, with one entry for each data mount. */
 export function findDataLocations(view: View, task: Task): readonly DataLocation[] {
-  const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
+  const hasOneCopy = wantsOneCopy(findDeclaringSpec(view, task))
   return listTaskDataMounts(view, task).map((mount) => findDataLocation(view, task, mount, hasOneCopy))
 }
 
@@ -148,7 +148,7 @@ function summarizeCommand(spec: ServiceSpec, includesEnv: boolean) {
  * the same service under a new name.
  */
 export function listOrphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
-  const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
+  const isRemoved = (replica: string) => findReplicaService(view, replica) === undefined
   return sortSameSlotFirst(task, listCopies(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
   )
@@ -183,7 +183,7 @@ export function listCopiesToRead(
 ): readonly LocalVolume[] {
   const overlapping = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
   const isOfStack = (replica: string) =>
-    serviceOfReplica(view, replica)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
+    findReplicaService(view, replica)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
   const related = overlapping.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
   if (related.length > 0) return related
 
@@ -212,8 +212,8 @@ export function listMissingVolumes(
 }
 
 /** Describes where a copy is, such as `volume db_data is on node-2`. */
-export function locationText(view: View, copy: Copy): string {
-  return `${volumeKey(copy)} is on ${hostnameOfCopy(view, copy)}`
+export function formatLocation(view: View, copy: Copy): string {
+  return `${volumeKey(copy)} is on ${getCopyHostname(view, copy)}`
 }
 
 /** Services that must run on the same node, because they share volumes directly or indirectly. */
@@ -279,7 +279,7 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   if (node !== undefined && !nodeMatches(constraints, node)) return false
 
   const replica = replicaName(task)
-  const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
+  const users = [...copy.users, ...listTasksUsing(view, copy, copy.nodeId).map(replicaName)]
   const siblings = users.filter(
     (user) => user !== replica && parseServiceName(user) === task.serviceAnnotations.name,
   )

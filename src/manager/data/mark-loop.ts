@@ -17,7 +17,7 @@ function needsMark(view: View, copy: LocalVolume): boolean {
 }
 
 /** Tells the nodes to mark each old copy as old on disk, because a swarm restored from a backup may lack the record. */
-export function dataMarkLoop(mark: MarkOld): LoopFactory {
+export function createDataMarkLoop(mark: MarkOld): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const copies = newQueue()

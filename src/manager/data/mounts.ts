@@ -17,14 +17,14 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/schema.js'
-import { listCopies, serviceOfReplica, exposes } from './copies.js'
+import { listCopies, findReplicaService, exposes } from './copies.js'
 import { findCurrentTask } from '../policy/current-task.js'
 
 /**
  * Returns the spec whose labels say which of a task's mounts are data. That is the service's newest spec, because a
  * change of labels does not replace tasks.
  */
-export function declaringSpec(view: View, task: Task): ServiceSpec {
+export function findDeclaringSpec(view: View, task: Task): ServiceSpec {
   const service = view.services.get(task.serviceId)
   if (service !== undefined) return service.spec
   // The service was removed, but the task has a copy of its name and labels.
@@ -47,7 +47,7 @@ export function isDataMount(view: View, spec: ServiceSpec, mount: LocalMount): b
 
 /** Returns the mounts of a task that the data rule covers. */
 export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[] {
-  const spec = declaringSpec(view, task)
+  const spec = findDeclaringSpec(view, task)
   return listTaskMounts(task).filter(
     (mount) =>
       isDataMount(view, spec, mount) &&
@@ -84,7 +84,7 @@ function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
 
 /** Whether a replica such as `db.1` still mounts a copy. True for a removed service, because it may be created again. */
 export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
-  const service = serviceOfReplica(view, replica)
+  const service = findReplicaService(view, replica)
   if (service === undefined) return true
   return (
     mountsCopy(service, replica, copy) || mountsCopy(getReplicaVersion(view, service, replica), replica, copy)
@@ -190,7 +190,7 @@ export function isTiedToNode(view: View, task: Task): boolean {
 /** Lists the copies on a node that replicas use. A host path or a templated volume counts only while it is mounted. */
 export function listCopiesInUse(view: View, nodeId: string): readonly LocalVolume[] {
   const isMounted = (copy: LocalVolume) =>
-    copy.users.some((replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy))
+    copy.users.some((replica) => findReplicaService(view, replica) && mayMount(view, replica, copy))
   return view.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === nodeId && copy.users.length > 0)

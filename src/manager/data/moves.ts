@@ -21,7 +21,7 @@ import {
   ensureCopy,
   handOver,
   replaceTasks,
-  tasksUsing,
+  listTasksUsing,
   findFirstLock,
 } from './copies.js'
 import { isDownOrRemoved, listSourceCopies } from './leases.js'
@@ -82,7 +82,7 @@ export function listStoppedTasks(
 ): readonly Task[] {
   const { volumes, from, to } = move
   const tasks = volumes.flatMap((name) =>
-    [from, to].flatMap(({ nodeId }) => tasksUsing(view, parseVolumeName(name), nodeId)),
+    [from, to].flatMap(({ nodeId }) => listTasksUsing(view, parseVolumeName(name), nodeId)),
   )
   const readers = listReaders(view, to.nodeId, volumes).map(({ task }) => task)
   // A task on a lost node may still say RUNNING, but that report is stale.

@@ -10,7 +10,7 @@ import {
 import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { listCopies, hostnameOfCopy, serviceOfReplica } from './copies.js'
+import { listCopies, getCopyHostname, findReplicaService } from './copies.js'
 import { countNeededCopies, wantsOneCopy } from './locations.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
@@ -31,12 +31,12 @@ type Note = { readonly name: string | undefined } & (
  * Returns notes for a deployment plan that say which mounts tie each service to a node. Leaves out
  * those that already hold for the deployed services, and those about nodes if the swarm has only one.
  */
-export function volumeNotes(
+export function listVolumeNotes(
   view: View,
   services: readonly ServiceSpec[],
   dataNodes: readonly DataNode[],
 ): readonly string[] {
-  const deployed = services.flatMap(({ Name = '' }) => serviceOfReplica(view, Name)?.spec ?? [])
+  const deployed = services.flatMap(({ Name = '' }) => findReplicaService(view, Name)?.spec ?? [])
   const known = listNotes(view, deployed, dataNodes)
   const isOneHost = view.nodes.list().length === 1
   return listNotes(view, services, dataNodes)
@@ -87,7 +87,7 @@ function listNotes(
 function buildTieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
   const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
   const copies = shared.flatMap((mount) => listCopies(view, mount).filter(isChosen))
-  const hostnames = [...new Set(copies.map((copy) => hostnameOfCopy(view, copy)))].sort()
+  const hostnames = [...new Set(copies.map((copy) => getCopyHostname(view, copy)))].sort()
   return {
     kind: 'tie',
     name: spec.Name,

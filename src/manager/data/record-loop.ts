@@ -3,7 +3,7 @@ import { listTaskMounts, hasLocalMounts, volumeKey } from '../../model/volumes/l
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
-import { findCopy, findLock, tasksUsing } from './copies.js'
+import { findCopy, findLock, listTasksUsing } from './copies.js'
 import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
@@ -15,7 +15,7 @@ import { settleLeftMounts } from './services.js'
 const tasksPerBatch = 10
 
 /** Tracks which nodes hold which local volumes (`localVolumes`), and stops tasks whose volume is being moved. */
-export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
+export const createLocalDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
   /** IDs of the tasks to record. */
   const dirty = newQueue()
   /** The queued tasks themselves, because the task reaper may delete one from the store before it is recorded. */
@@ -115,7 +115,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
           if (after !== undefined) markService(after)
           break
         case 'localVolumes':
-          if (after?.lock !== undefined) mark(tasksUsing(view, after, after.nodeId))
+          if (after?.lock !== undefined) mark(listTasksUsing(view, after, after.nodeId))
           break
         default:
       }

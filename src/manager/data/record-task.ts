@@ -26,7 +26,7 @@ import {
   inUse,
   recordMarkers,
   markCopyOld,
-  serviceOfReplica,
+  findReplicaService,
   exposes,
   removeMounts,
 } from './copies.js'
@@ -35,7 +35,7 @@ import { listCopiesToRead } from './locations.js'
 import { isDownOrRemoved, isLeased } from './leases.js'
 import {
   listTaskDataMounts,
-  declaringSpec,
+  findDeclaringSpec,
   hasStarted,
   inheritsData,
   isNonLocal,
@@ -99,7 +99,9 @@ function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): voi
   const copy = known ?? ensureCopy(tx, mount, nodeId)
 
   // A replica uses one copy of a volume. But the tasks of a global service have the same name on every node.
-  const former = isGlobal(declaringSpec(tx, task)) ? undefined : findReplicaCopy(tx, replica, volumeKey(copy))
+  const former = isGlobal(findDeclaringSpec(tx, task))
+    ? undefined
+    : findReplicaCopy(tx, replica, volumeKey(copy))
   if (former !== undefined && former.nodeId !== nodeId) removeUser(tx, former, replica)
   removeFormerUser(tx, copy, replica)
 
@@ -204,7 +206,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
  * `maxRemovedReplicas` slots of removed services.
  */
 function trimRemovedReplicas(view: View, replicas: readonly string[]): readonly string[] {
-  const removed = replicas.filter((replica) => serviceOfReplica(view, replica) === undefined)
+  const removed = replicas.filter((replica) => findReplicaService(view, replica) === undefined)
   const surplus = new Set(removed.slice(0, -maxRemovedReplicas))
   return replicas.filter((replica) => !surplus.has(replica))
 }

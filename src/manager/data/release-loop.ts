@@ -13,7 +13,7 @@ const backoff = { firstMs: 500, maxMs: 10_000 }
  * Deletes the record of a copy once the user has removed both its services and its volume or node. A prune can bypass
  * Skep, so the loop asks the node when a new task waits for the volume.
  */
-export function dataReleaseLoop(inspect: InspectData): LoopFactory {
+export function createDataReleaseLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue(backoff)

@@ -24,7 +24,7 @@ const allTasks = 'all'
  * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
  * that it finds, and then marks the tasks as searched (`Task.data.unsearchedNodes`). The scheduler waits for that mark.
  */
-export function dataSearchLoop(inspect: InspectData): LoopFactory {
+export function createDataSearchLoop(inspect: InspectData): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const queue = newQueue()
     /** The IDs of the pending tasks that have local mounts. */

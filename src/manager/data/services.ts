@@ -26,7 +26,7 @@ import {
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
-import { hostnameOfCopy, serviceOfReplica, removeMounts } from './copies.js'
+import { getCopyHostname, findReplicaService, removeMounts } from './copies.js'
 import { listTaskDataMounts, hasStarted, mayMount, mountsCopy } from './mounts.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
@@ -37,7 +37,7 @@ export const maxRemovedServices = 1000
  * @param stack limits the list to one stack.
  * @param sources adds the services of other stacks that mount one of these volumes, or overlap with one of these paths.
  */
-export function servicesWithData(
+export function listServicesWithData(
   view: View,
   stack?: string,
   sources: readonly string[] = [],
@@ -94,7 +94,7 @@ function usesWithoutRecord(view: View, task: Task, { Source }: Mount): boolean {
  * which cannot ask the user first.
  */
 export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount): boolean {
-  const service = serviceOfReplica(view, recorded.serviceName)
+  const service = findReplicaService(view, recorded.serviceName)
   if (service === undefined || recorded.isReadOnly) return false
   if (isDeclaredScratch(service.spec, recorded.target)) return false
   if (copy.marker?.hasFiles === false || copy.users.length === 0) return false
@@ -107,7 +107,7 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
 
   // Nothing is mounted at that path now. The data is still in use if another service, or another path, has it.
   for (const user of copy.users) {
-    const other = serviceOfReplica(view, user)
+    const other = findReplicaService(view, user)
     if (other !== undefined && other !== service && mayMount(view, user, copy)) return false
   }
   const mounts = replica.spec.ContainerSpec?.Mounts ?? []
@@ -123,7 +123,7 @@ export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly Recorded
   const { users, mountedBy } = removeMounts(copy, mounts)
   // A replica may still mount the volume at another path, or another directory of it.
   const staying = copy.users.filter((replica) => {
-    const service = serviceOfReplica(tx, replica)
+    const service = findReplicaService(tx, replica)
     return users.includes(replica) || service === undefined || mountsCopy(service, replica, copy)
   })
   return tx.update('localVolumes', copy.id, { users: staying, mountedBy })
@@ -151,7 +151,7 @@ export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
 export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
   const due = copy.mountedBy.filter(({ isAbandoned, serviceName }) => {
     if (!isAbandoned) return false
-    const service = serviceOfReplica(tx, serviceName)
+    const service = findReplicaService(tx, serviceName)
     return service !== undefined && earlierReleases(service).length === 0
   })
   if (due.length === 0) return
@@ -220,7 +220,7 @@ function collectStoredData(
     })
     if (mountUses.length === 0 && !hasData(mount)) continue
     const copies = [...new Set(mountUses.map(({ copy }) => copy))]
-    const nodes = copies.map((copy) => ({ nodeId: copy.nodeId, hostname: hostnameOfCopy(view, copy) }))
+    const nodes = copies.map((copy) => ({ nodeId: copy.nodeId, hostname: getCopyHostname(view, copy) }))
     const slots = [...new Set(mountUses.map(({ slot }) => slot))]
     stored.push({ ...mountLocation(mount), nodes, slots })
   }

@@ -8,8 +8,8 @@ import { argv, inline, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { restoreGoal, serviceOfReplica } from './copies.js'
-import { locationText } from './locations.js'
+import { restoreGoal, findReplicaService } from './copies.js'
+import { formatLocation } from './locations.js'
 
 export interface DataRemedy {
   /** An imperative in lower case, such as `bring the node back`. */
@@ -37,7 +37,7 @@ export function describeWait(
   wait: DataWait,
   visibility = fullVisibility,
 ): readonly [cause: string, ...remedies: DataRemedy[]] {
-  const location = 'copy' in wait ? locationText(view, wait.copy) : ''
+  const location = 'copy' in wait ? formatLocation(view, wait.copy) : ''
   switch (wait.kind) {
     case 'locked': {
       const { volume, lock } = wait
@@ -70,7 +70,7 @@ export function describeWait(
     case 'duplicate': {
       const { serviceName, volume } = wait
       const cause = `runs the same program on ${volumeKey(volume)}`
-      const duplicate = serviceOfReplica(view, serviceName)
+      const duplicate = findReplicaService(view, serviceName)
       if (duplicate === undefined || !visibility.includes(getStackName(duplicate)))
         return [
           `${foreignService} ${cause}`,
@@ -106,7 +106,7 @@ export function describeWait(
     }
     case 'apart': {
       const { stays, moves, oldSinceMs } = wait
-      const cause = `${locationText(view, stays)}, but ${locationText(view, moves)}`
+      const cause = `${formatLocation(view, stays)}, but ${formatLocation(view, moves)}`
       const target = nodeArgument(view, stays)
       if (oldSinceMs === undefined) return [cause, suggestMove(view, moves, target)]
       return [

@@ -5,7 +5,7 @@ import { redirectedNames, routes, secretName, tls } from '../../model/labels/htt
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
 import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
-import { certificateInSecret } from '../policy/certificate-secret.js'
+import { readSecretCertificate } from '../policy/certificate-secret.js'
 import { keptProjectPaths } from './host-path-rules.js'
 import {
   byGrant,
@@ -59,7 +59,7 @@ const ownCertificate: Rule<string> = (text, scope) => {
   const violation = ownOrGranted('secret')(value.secret, scope)
   if (violation !== undefined) return violation
 
-  const certificate = certificateInSecret(scope.view, value.secret)
+  const certificate = readSecretCertificate(scope.view, value.secret)
   if (typeof certificate === 'string') return undefined
   const hosts = granted(scope, 'host')
   const foreign = certificate.names.find((name) => !hosts.includes(name))

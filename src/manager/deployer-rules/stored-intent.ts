@@ -15,7 +15,7 @@ import { tooManyTasks } from './task-quota.js'
  * @param before undefined for a new service.
  * @param after undefined for a removal. It may keep what `before` has, because that gives the deployer nothing.
  */
-export function obstacleToDeployer(
+export function findObstacleToDeployer(
   view: View,
   before: ServiceSpec | undefined,
   after?: ServiceSpec,

@@ -9,13 +9,13 @@ import type { Deployment, Service } from '../../model/objects.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
-import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
+import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { admitService, type ControlPart } from '../control/context.js'
 import { findNetwork, findService } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
 import { findNeededResource } from '../control/stacks/prune.js'
-import { protectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
+import { findProtectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/current-task.js'
 import { stopService } from '../policy/stop-service.js'
 import { listDeployedServices, findLastGoodDeployment, type Attempted } from '../policy/deployments.js'
@@ -65,7 +65,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
 
     const { successors, rivals } = conflicts
     if (byDeployer) {
-      for (const successor of successors) throwIfRefused(obstacleToDeployer(tx, successor.spec))
+      for (const successor of successors) throwIfRefused(findObstacleToDeployer(tx, successor.spec))
     }
     for (const successor of successors) {
       // A successor stays if it can, so that the user can read its logs.
@@ -77,7 +77,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
     let protectedSpec = spec
     for (const successor of successors)
       protectedSpec = withCommonAccessRules(tx, successor.spec, protectedSpec)
-    if (byDeployer) throwIfRefused(obstacleToDeployer(tx, undefined, protectedSpec))
+    if (byDeployer) throwIfRefused(findObstacleToDeployer(tx, undefined, protectedSpec))
     create(tx, id, protectedSpec, lastGood, deployed)
     const wasSwitchedOff = resumed.includes(spec.Name) || successors.some(isSwitchedOff)
     if (wasSwitchedOff) stopService(tx, findService(tx, id))
@@ -120,7 +120,7 @@ function mayReturn(
     if (tx.tasks.by('service', rival.id).some(mayHaveStarted)) return false
   }
   // As in a rollback, the old site must not admit clients that the new one refuses.
-  return !successors.some((successor) => protectionObstacle(tx, successor.spec, spec))
+  return !successors.some((successor) => findProtectionObstacle(tx, successor.spec, spec))
 }
 
 function throwIfRefused(obstacle: string | undefined): void {

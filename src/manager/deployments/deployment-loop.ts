@@ -40,7 +40,7 @@ type Write = (change: (tx: Tx, verdict: ReleaseVerdict) => void) => Promise<void
  * Decides whether the last deployment of each stack has worked, and notices when a failed stack is repaired. The work
  * queue holds deployment IDs.
  */
-export function deploymentLoop(
+export function createDeploymentLoop(
   readLogs: ReadLogs,
   checks: readonly DeploymentCheck[] = [],
   parts: readonly ControlPart[] = [],

@@ -1,9 +1,9 @@
 import type { Service } from '../../model/objects.js'
 import { isRollback, isUpdating } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
-import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
+import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
-import { fillingTasks } from '../orchestrator/slot.js'
+import { listFillingTasks } from '../orchestrator/slot.js'
 import { listSlots } from '../orchestrator/status/service-state.js'
 import {
   listDeployedServices,
@@ -29,7 +29,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
 
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of listDeployedServices(tx, deployment)) {
-    if (attempt.byDeployer && obstacleToDeployer(tx, service.spec) !== undefined) continue
+    if (attempt.byDeployer && findObstacleToDeployer(tx, service.spec) !== undefined) continue
     if (service.spec.Name === culprit || !hasSlotsLeftToUpdate(tx, service)) continue
     tx.update('services', service.id, {
       updateStatus: { ...service.updateStatus, state: 'paused', message },
@@ -42,6 +42,6 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
 function hasSlotsLeftToUpdate(view: View, service: Service): boolean {
   if (!isUpdating(service) || isRollback(service)) return false
   return listSlots(view, service).some((tasks) =>
-    fillingTasks(service, tasks).every((task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))),
+    listFillingTasks(service, tasks).every((task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))),
   )
 }

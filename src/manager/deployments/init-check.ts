@@ -2,7 +2,7 @@ import { createdClusterMs } from '../../model/objects.js'
 import { slowStartMs } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 import { runsInit } from '../data/failed-init.js'
-import { failedInitProblems } from '../problems/data.js'
+import { findFailedInitProblems } from '../problems/data.js'
 import type { CheckFailure, DeploymentCheck, StableDeployment } from './check.js'
 
 /**
@@ -19,7 +19,7 @@ function findInitFailure(
 ): CheckFailure | undefined {
   const kind = 'half-initialized'
   const names = new Set(services.map(({ spec }) => spec.Name))
-  for (const problem of failedInitProblems(view)) {
+  for (const problem of findFailedInitProblems(view)) {
     const serviceName = problem.services.find((name) => names.has(name))
     if (serviceName !== undefined) return { cause: { kind, serviceName, text: problem.text }, isFinal: true }
   }

@@ -16,13 +16,13 @@ import { hasProvenRelease } from '../orchestrator/dirty.js'
 import { blocksSuccessor } from '../orchestrator/slot.js'
 import {
   hasYetToEnd,
-  serviceState,
+  computeServiceState,
   listSlots,
-  slotStates,
+  listSlotStates,
   explainAutoRollback,
 } from '../orchestrator/status/service-state.js'
-import { causeOfTask } from '../orchestrator/status/cause.js'
-import { slotFacts } from '../orchestrator/status/slot-state.js'
+import { findTaskCause } from '../orchestrator/status/cause.js'
+import { collectSlotFacts } from '../orchestrator/status/slot-state.js'
 import { findStage, hasReached, hasSlotFailed } from '../orchestrator/status/stage.js'
 import { mustComplete } from '../policy/completion.js'
 import { findOpenDeployment } from '../policy/deployments.js'
@@ -50,7 +50,7 @@ export function judgeService(
   // Deploying a cron job does not run it.
   if (service.cron !== undefined) return done
 
-  const { state } = serviceState(view, service, nowMs)
+  const { state } = computeServiceState(view, service, nowMs)
   if (hasAutoRollback(view, service)) {
     // The release has failed, but the verdict waits for the end of the rollback.
     if (state === 'updating') return running
@@ -77,11 +77,15 @@ export function explainFailure(view: View, service: Service, nowMs: number): Dep
 
 /** Explains why replicas are down: how the newest of their tasks ended, or else what the service waits for. */
 function explainDownReplicas(view: View, service: Service, nowMs: number): DeploymentCause {
-  const slots = slotStates(view, slotFacts(view, service, nowMs))
+  const slots = listSlotStates(view, collectSlotFacts(view, service, nowMs))
   const endedTasks = slots.map(({ ended }) => ended).filter((task) => task !== undefined)
   const task = newestTask(endedTasks)
-  if (task !== undefined && endedByItself(task)) return causeOfTask(view, service, task)
-  return { kind: 'stalled', serviceName: service.spec.Name, text: serviceState(view, service, nowMs).reason }
+  if (task !== undefined && endedByItself(task)) return findTaskCause(view, service, task)
+  return {
+    kind: 'stalled',
+    serviceName: service.spec.Name,
+    text: computeServiceState(view, service, nowMs).reason,
+  }
 }
 
 /** Whether an earlier failure keeps the service from converging, even if all its replicas run. */
@@ -102,7 +106,7 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
   for (const tasks of listSlots(view, service)) {
     const failed = findFailedRestart(tasks)
     if (failed === undefined) continue
-    const cause = causeOfTask(view, service, failed)
+    const cause = findTaskCause(view, service, failed)
     return { state: 'failed', cause: { ...cause, text: `${cause.text}; the old task runs on` } }
   }
 
@@ -125,9 +129,9 @@ function chooseReplicaStage(view: View, service: Service): Stage {
 
 /** Whether the service still has surplus replicas, tasks that await their restart, or tasks that are stopping. */
 function hasTasksLeftToStop(view: View, service: Service, nowMs: number): boolean {
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   const replicas = service.spec.Mode?.Replicated?.Replicas ?? Infinity
-  if (slotStates(view, facts).length > replicas) return true
+  if (listSlotStates(view, facts).length > replicas) return true
   for (const task of view.tasks.by('service', service.id)) {
     if (task.requested?.restart && isLive(task)) return true
     if (blocksSuccessor(task, facts.nodeOf)) return true
@@ -152,9 +156,9 @@ function findFailedRestart(tasks: readonly Task[]): Task | undefined {
 
 /** Decides whether enough replicas run, whichever release they have. */
 function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVerdict {
-  const current = serviceState(view, service, nowMs)
+  const current = computeServiceState(view, service, nowMs)
   if (current.running >= current.desired || mustComplete(view, service)) return done
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   // The new release may not start yet, and there is no earlier one.
   const hasNoRelease = service.waitsFor !== undefined && service.good === undefined
   if (hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))) {

@@ -82,7 +82,7 @@ export class AssignmentSet {
         if (needsFiles(task)) files.push(...this.#addFiles(task))
         else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
         if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
-          tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
+          tasks.push({ op: 'update', kind: 'task', task: buildTaskAssignment(this.#view, task) })
         }
         this.#tasks.set(id, task)
       } catch (error) {
@@ -107,7 +107,7 @@ export class AssignmentSet {
   #noteVolumes(task: Task): boolean {
     if (task.assignment?.volumes === undefined) return false
     const sent = this.#volumes.get(task.id)
-    const current = volumeAssignment(this.#view, task)
+    const current = buildVolumeAssignment(this.#view, task)
     this.#volumes.set(task.id, current)
     return !isDeepStrictEqual(sent, current)
   }
@@ -179,7 +179,7 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
   return { id, name, data, ...(templating?.Name === undefined ? {} : { templating: templating.Name }) }
 }
 
-export function taskAssignment(view: View, task: Task): AssignedTask {
+export function buildTaskAssignment(view: View, task: Task): AssignedTask {
   const {
     createdAtMs: _created,
     clusterMs: _cluster,
@@ -187,7 +187,7 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
     specVersion: _specVersion,
     ...rest
   } = task
-  const clusterVolumes = volumeAssignment(view, task)
+  const clusterVolumes = buildVolumeAssignment(view, task)
   return {
     ...rest,
     ...(clusterVolumes !== undefined && { clusterVolumes }),
@@ -201,7 +201,7 @@ export function taskAssignment(view: View, task: Task): AssignedTask {
 }
 
 /** Returns the cluster volumes to send to a task's node. They include secrets, so a task that has ended gets none. */
-export function volumeAssignment(view: View, task: Task): AssignedTask['clusterVolumes'] {
+export function buildVolumeAssignment(view: View, task: Task): AssignedTask['clusterVolumes'] {
   const volumes = task.assignment?.volumes
   if (volumes === undefined || isDead(task)) return undefined
   const attached: AttachedVolume[] = []

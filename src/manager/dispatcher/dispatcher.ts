@@ -38,11 +38,11 @@ import { NodeLiveness } from './node-liveness.js'
 import { PushQueue } from './push-queue.js'
 import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
-import { neededImages, recordPruned } from './needed-images.js'
+import { listNeededImages, recordPruned } from './needed-images.js'
 import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost, type SiteSource } from './session.js'
 import { StoreWriter } from './store-writer.js'
-import { reportedStatus } from './task-status.js'
+import { mergeReportedStatus } from './task-status.js'
 
 /** Identity of the other end of a connection, proven by its certificate. */
 export interface PeerIdentity {
@@ -332,7 +332,7 @@ class Term implements SessionHost {
         break
       case 'images-query':
         session.imageQueries.run(() => {
-          const names = neededImages(this.#store.view, message.names)
+          const names = listNeededImages(this.#store.view, message.names)
           session.send({ type: 'images-needed', query: message.query, names })
         })
         break
@@ -487,7 +487,7 @@ class Term implements SessionHost {
   #noteStatus(tx: Tx, taskId: string, reported: TaskReport): void {
     const task = tx.tasks.get(taskId)
     const applied = { atMs: tx.clusterMs, by: this.#options.managerId }
-    const status = task === undefined ? undefined : reportedStatus(task, reported, applied)
+    const status = task === undefined ? undefined : mergeReportedStatus(task, reported, applied)
     if (status === undefined) return
     const updated = tx.update('tasks', taskId, { status })
     if (!isDeepStrictEqual(task?.status.data?.markers, status.data?.markers)) recordMarkers(tx, updated)

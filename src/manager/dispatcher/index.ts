@@ -1,5 +1,5 @@
 export { Dispatcher, type DispatcherOptions } from './dispatcher.js'
-export { selectedTasks } from './logs/log-broker.js'
+export { listSelectedTasks } from './logs/log-broker.js'
 export { LogCursors } from './logs/log-cursors.js'
 export { dataPathAddress } from './networks/rows.js'
 export type { HostProbe } from './absence.js'

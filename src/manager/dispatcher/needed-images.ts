@@ -2,15 +2,15 @@ import { imageKey } from '../../model/images/image-reference.js'
 import { getLocalDigest } from '../../model/images/local-images.js'
 import type { Tx, View } from '../../store/store.js'
 import { setPresence } from '../policy/local-images.js'
-import { recentSpecs } from '../policy/revisions.js'
+import { listRecentSpecs } from '../policy/revisions.js'
 
 /**
  * Returns those of `names` that a service runs or would roll back to. A node learns of no image that it does not name.
  * @param names in the form of `imageKey`, or the digests of stored images.
  */
-export function neededImages(view: View, names: readonly string[]): string[] {
+export function listNeededImages(view: View, names: readonly string[]): string[] {
   const needed = new Set(
-    recentSpecs(view).flatMap((spec) => [
+    listRecentSpecs(view).flatMap((spec) => [
       imageKey(spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
       getLocalDigest(spec),
     ]),

@@ -11,7 +11,7 @@ const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
  * the node reports no error, the task's `stopReason` is used as the error.
  * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go, processUpdates.
  */
-export function reportedStatus(
+export function mergeReportedStatus(
   task: Task,
   reported: TaskReport,
   applied: { readonly atMs: number; readonly by: string },

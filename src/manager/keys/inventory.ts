@@ -64,7 +64,7 @@ export function listStoredKeys({ view, parts }: KeySource, nowMs: number): reado
  * Returns the next step of the running rotation, and what it waits for. Undefined if none is running.
  * An attacker with the old root could pose as a manager, so no other key is made while a node still trusts that root.
  */
-export function nextStep(view: View, keys: readonly StoredKey[]) {
+export function planNextStep(view: View, keys: readonly StoredKey[]) {
   const last = existingCluster(view).keyRotation?.step
   const step = last && rotationSteps[rotationSteps.indexOf(last) + 1]
   if (step === undefined) return undefined

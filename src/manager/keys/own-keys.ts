@@ -12,7 +12,7 @@ import { sorted, type KeyFinder } from './key-state.js'
 // The keys that Skep has made, and can replace.
 
 /** Says why Skep cannot replace the root by itself, and what to do instead. Undefined if it can. */
-export function rootObstacle({ rootCa, spec }: Cluster): string | undefined {
+export function findRootObstacle({ rootCa, spec }: Cluster): string | undefined {
   const urls = (spec.CAConfig?.ExternalCAs ?? []).map(({ URL = '' }) => URL)
   if (urls.length > 0 || rootCa.keyPem === undefined)
     return `The external CA ${urls.join(', ')} accepts the certificate of a stolen manager. Move to a new root with 'docker swarm ca --rotate', make the CA refuse the old one, and then rotate the keys again.`
@@ -29,7 +29,7 @@ export function listNodesWithState(view: View): readonly Node[] {
 }
 
 export const rootCa: KeyFinder = ({ view, cluster }) => {
-  const obstacle = rootObstacle(cluster)
+  const obstacle = findRootObstacle(cluster)
   if (obstacle !== undefined) return { remedies: [{ text: obstacle }] }
   const { certPem, rotation } = cluster.rootCa
   if (rotation === undefined && certPem === cluster.keyRotation?.oldRootPem)

@@ -10,7 +10,7 @@ export interface Subject {
   readonly service?: Service
 }
 
-/** Finds the object behind a key, which is an ID or a `keyOfSlot`. A service stands for its slots, tasks and data. */
+/** Finds the object behind a key, which is an ID or a `getSlotKey`. A service stands for its slots, tasks and data. */
 export function findSubject(view: View, key: string): Subject | undefined {
   const service = findOwningService(view, key)
   if (service !== undefined) return { id: service.id, name: `service ${service.spec.Name}`, service }

@@ -117,7 +117,7 @@ export class ManagerMembers implements RaftMembers {
   }
 
   /**
-   * Adds a manager as a learner, or updates a member's address. `roleLoop` promotes a learner once it has caught up.
+   * Adds a manager as a learner, or updates a member's address. `createRoleLoop` promotes a learner once it has caught up.
    * @param probe rejects unless a manager with the node's certificate responds at the address.
    * @throws {SwarmError} InvalidArgument; NotFound; AlreadyExists if another node has the member ID; FailedPrecondition
    * if the node is not a manager, unreachable, too old, or was removed before.

@@ -9,7 +9,7 @@ import type { Commit, View } from '../../store/store.js'
  * just joined or been promoted is still recognized.
  * @returns undefined if the node was removed or is unknown.
  */
-export function presentRole(
+export function getCurrentRole(
   { clusters, nodes }: Pick<View, 'clusters' | 'nodes'>,
   { nodeId, role }: NodeIdentity,
   shown?: { readonly certificate: Certificate; readonly nowMs: number },

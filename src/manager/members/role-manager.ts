@@ -15,7 +15,7 @@ const retryMs = 250
  * Raft itself once it has a manager certificate. A demoted node leaves Raft first, and only then becomes a worker.
  * Behaviour: moby/swarmkit manager/role_manager.go.
  */
-export function roleLoop(members: ManagerMembers, ownNodeId: string): LoopFactory {
+export function createRoleLoop(members: ManagerMembers, ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue()
 

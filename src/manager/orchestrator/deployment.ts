@@ -20,7 +20,7 @@ import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
 import { hasSlotOnNode } from './node.js'
 import { divideSlots, replicatedView } from './replicated/plan.js'
-import { fillingTasks, groupBySlot, getSlotId, chooseUpdateOrder, type SlotContext } from './slot.js'
+import { listFillingTasks, groupBySlot, getSlotId, chooseUpdateOrder, type SlotContext } from './slot.js'
 import { getReplicaCount, updateRules } from './spec.js'
 import { listSlots } from './status/service-state.js'
 import { isUnplaceable } from './update/budget.js'
@@ -93,7 +93,7 @@ function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
   return findNeededWork(slot, context) === 'update'
 }
 
-/** A slot with its `fillingTasks`. */
+/** A slot with its `listFillingTasks`. */
 type FilledSlot = RolloutSlot & { readonly filling: readonly Task[] }
 
 /** Returns the filled slots that the orchestrator neither removes nor skips. */
@@ -105,7 +105,7 @@ function listSlotsToKeep(view: View, service: Service): readonly FilledSlot[] {
   }
   const slots: FilledSlot[] = []
   for (const tasks of listSlots(view, service)) {
-    const filling = fillingTasks(service, tasks)
+    const filling = listFillingTasks(service, tasks)
     const [task] = filling
     if (task === undefined) continue
     const slotId = isGlobal(service.spec) ? getSlotId(task) : { slot: task.slot }

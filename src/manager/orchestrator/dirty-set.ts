@@ -19,7 +19,7 @@ import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
 import { isTaskDirty } from './dirty.js'
 import { canConnect, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
-import { keyOfSlot, getSlotId } from './slot.js'
+import { getSlotKey, getSlotId } from './slot.js'
 import { statusTimeMs } from './spec.js'
 import type { SlotId } from './task.js'
 import type { Rollout } from './update/rollout.js'
@@ -28,7 +28,7 @@ import type { Rollout } from './update/rollout.js'
 export class DirtySet {
   /** IDs of the services to reconcile as a whole, rather than slot by slot. */
   readonly services: WorkQueue
-  /** Slots to reconcile, by `keyOfSlot`. */
+  /** Slots to reconcile, by `getSlotKey`. */
   readonly slots: WorkQueue
   /** IDs of the services whose rollout should be checked, because it may be ready for its next step. */
   readonly rollouts: WorkQueue
@@ -52,7 +52,7 @@ export class DirtySet {
   }
 
   markSlot(serviceId: string, slotId: SlotId): void {
-    this.slots.add(keyOfSlot(serviceId, slotId))
+    this.slots.add(getSlotKey(serviceId, slotId))
   }
 
   /** Returns how long a task was RUNNING before it ended, or undefined if this leader did not see it run. */

@@ -9,8 +9,8 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { isMidUpdate, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { findOpenDeployment, normalizeSpec, listGoodDeployments } from '../policy/deployments.js'
-import { sameValue } from '../policy/equal.js'
-import { sameButPlacement, sameEndpoint } from '../policy/same-spec.js'
+import { isSameValue } from '../policy/equal.js'
+import { sameButPlacement, isSameEndpoint } from '../policy/same-spec.js'
 
 type DirtyTask = Pick<
   Task,
@@ -33,12 +33,13 @@ type DirtyTask = Pick<
  */
 export function isTaskDirty(service: Release, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
-  if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
+  if (task.endpoint !== undefined && !isSameEndpoint(service.spec.EndpointSpec, task.endpoint.spec))
+    return true
   if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
   if (!sameButPlacement(task.spec, desired) || authDiffers(service, task)) return true
-  if (sameValue(desired.Placement, task.spec.Placement)) return false
+  if (isSameValue(desired.Placement, task.spec.Placement)) return false
   return !mayStay(task.spec, desired, node)
 }
 
@@ -59,13 +60,13 @@ function authDiffers(service: Release, task: DirtyTask): boolean {
 }
 
 /** Whether two specs describe the same tasks. */
-export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
+export function isSameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
   const template = a.TaskTemplate ?? {}
   const other = b.TaskTemplate ?? {}
   return (
     sameButPlacement(template, other) &&
-    sameValue(template.Placement, other.Placement) &&
-    sameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
+    isSameValue(template.Placement, other.Placement) &&
+    isSameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
     !labelsReplaceTasks(a.Labels, b.Labels)
   )
 }
@@ -73,7 +74,7 @@ export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
 /** Whether the service still has the spec that the deployment gave it, apart from scaling and `--force`. */
 export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
   const named = services.find(({ Name }) => Name === spec.Name)
-  return named !== undefined && sameRelease(named, normalizeSpec(view, spec))
+  return named !== undefined && isSameRelease(named, normalizeSpec(view, spec))
 }
 
 /** Whether the service's release belongs to a deployment that has worked. */
@@ -96,7 +97,7 @@ export function returnsToProven(view: View, service: Service): boolean {
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
   if (node === undefined) return false
   const { Platforms = [] } = placement ?? {}
-  const hasNewPlatforms = Platforms.length > 0 && !sameValue(Platforms, before.Placement?.Platforms)
+  const hasNewPlatforms = Platforms.length > 0 && !isSameValue(Platforms, before.Placement?.Platforms)
   if (hasNewPlatforms && !hasPlatform(node, Platforms)) return false
   return nodeMatches(parseStoredConstraints(placement), node)
 }

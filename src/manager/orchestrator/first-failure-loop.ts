@@ -26,7 +26,7 @@ const verdictTimeoutMs = 3000
 const collectMs = 1000
 
 /** Copies the last log lines of each service's first failure into its task, because a prune deletes the container. */
-export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
+export function createFirstFailureLoop(readLogs: ReadLogs): LoopFactory {
   return ({ env, store, newQueue }) => {
     const services = newQueue()
     const note = ({ serviceId, restart }: Task) => {

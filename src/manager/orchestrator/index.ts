@@ -2,12 +2,12 @@ export { predictSpecEffect, planRetry } from './deployment.js'
 export { isTaskDirty } from './dirty.js'
 export {
   isSettled,
-  serviceState,
+  computeServiceState,
   listSlots,
-  slotStates,
-  shownState,
+  listSlotStates,
+  getDisplayedState,
   unknownState,
   type ServiceState,
 } from './status/service-state.js'
-export { slotFacts, waitingReason, type SlotState } from './status/slot-state.js'
+export { collectSlotFacts, explainWaiting, type SlotState } from './status/slot-state.js'
 export { hasGivenUp } from './status/stage.js'

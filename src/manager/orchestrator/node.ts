@@ -2,7 +2,7 @@ import { parseStoredConstraints, nodeMatches } from '../../model/placement/const
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Release, Service } from '../../model/objects.js'
-import { sameValue } from '../policy/equal.js'
+import { isSameValue } from '../policy/equal.js'
 
 /** Looks up a node. Returns undefined for a removed node, and for a task that has none. */
 export type NodeOf = (id: string | undefined) => Node | undefined
@@ -44,7 +44,7 @@ export function mayChangeEligibility(before: Node | undefined, after: Node | und
     (before.status.state === 'disconnected' && after.status.state !== 'disconnected') ||
     before.status.addr !== after.status.addr ||
     (before.description !== after.description &&
-      !sameValue(getConstrainedFields(before), getConstrainedFields(after)))
+      !isSameValue(getConstrainedFields(before), getConstrainedFields(after)))
   )
 }
 

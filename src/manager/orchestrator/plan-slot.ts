@@ -25,7 +25,7 @@ import {
   isFailure,
   isFinal,
   inheritRestartState,
-  nextRestart,
+  planNextRestart,
   shouldRestart,
   withExcusedAttempts,
 } from './restart-policy.js'
@@ -35,16 +35,16 @@ import {
   isDrained,
   isLeaving,
   isOutdated,
-  nextRelease,
+  chooseNextRelease,
   chooseUpdateOrder,
   staysDown,
   getTargetRelease,
   type SlotContext,
-  fillingTasks,
+  listFillingTasks,
   fillSlot,
 } from './slot.js'
 import type { NewTaskOptions } from './task.js'
-import { findCandidate, findCurrentTask, releaseOfSlot, wouldRevert } from '../policy/current-task.js'
+import { findCandidate, findCurrentTask, getSlotRelease, wouldRevert } from '../policy/current-task.js'
 
 /** Everything that `planSlot` needs to know about one slot. */
 export interface SlotView extends SlotContext {
@@ -120,7 +120,7 @@ export function planSlot(view: SlotView): Actions {
 /** Starts, restarts or replaces the current task, so that the slot's release keeps running. */
 function planCurrentTask(current: Task, view: SlotView): Actions {
   const { service, nodeOf } = view
-  const release = nextRelease(service, current)
+  const release = chooseNextRelease(service, current)
   const nextTask = { release, desiredState: TaskState.Ready }
   if (current.requested?.retry === true) return [stop(current), create(nextTask)]
 
@@ -142,7 +142,7 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
   // On a drained node, it keeps running until the rollout has moved its slot.
   const awaitsMove = isDrained(current, nodeOf) && !view.isTied(current)
   if (isDead(current) || (hasLostNode(current, view) && !awaitsMove)) {
-    return replace(current, { release: releaseOfSlot(service, current) }, view)
+    return replace(current, { release: getSlotRelease(service, current) }, view)
   }
   return start(current, view)
 }
@@ -231,7 +231,7 @@ function takeOverFromRunning(candidate: Task, current: Task, view: SlotView): Ac
 function takeOverFromIdle(candidate: Task, current: Task, view: SlotView): Actions {
   const { service } = view
   // Waiting protects nothing if the slot would restart with the candidate's release, or not at all.
-  const hasSameRelease = releaseOfSlot(service, current) === getRelease(service, candidate)
+  const hasSameRelease = getSlotRelease(service, current) === getRelease(service, candidate)
   if (hasSameRelease || hasEndedForGood(service, current)) return commit(candidate)
 
   const isReady = standsBy(candidate) || lacksOnlyAddress(current, candidate, view)
@@ -254,7 +254,7 @@ function lacksOnlyAddress(current: Task, candidate: Task, view: SlotView): boole
 function commitWhenDue(candidate: Task, current: Task, { service, nowMs }: SlotView): Actions {
   const delayMs = remainingMs(candidate.notBeforeMs, nowMs)
   if (delayMs > 0) return [wait(delayMs)]
-  const earlier = releaseOfSlot(service, current)
+  const earlier = getSlotRelease(service, current)
   if (earlier === getRelease(service, candidate)) return commit(candidate)
   return commit(candidate, earlier.specVersion)
 }
@@ -301,7 +301,13 @@ function replace(
   const counted = withExcusedAttempts(judged, view.lacksDependency)
   if (!shouldRestart(counted) && !isNeeded) return [stop(task)]
   const hasFailedUpdate = view.failedUpdate.has(task.id)
-  const { restart, delayMs } = nextRestart(origin.release, counted, view.ranMs(task), nowMs, hasFailedUpdate)
+  const { restart, delayMs } = planNextRestart(
+    origin.release,
+    counted,
+    view.ranMs(task),
+    nowMs,
+    hasFailedUpdate,
+  )
   return [stop(task), create({ ...next, restart, notBeforeMs: nowMs + delayMs })]
 }
 
@@ -373,7 +379,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): readonly
     return tasks.filter((task) => !isMarkedForRemoval(task)).map((task) => ({ kind: 'remove', task }))
   if (!hasSlotOnNode(service, node)) return tasks.filter(isLive).map(stop)
   if (node.spec.Availability === 'pause') return planSlot(view).filter(({ kind }) => kind !== 'create')
-  if (fillingTasks(service, tasks).length > 0) return planSlot(view)
+  if (listFillingTasks(service, tasks).length > 0) return planSlot(view)
   // Skip a disconnected node. If it went down, Docker's CLI would be stuck waiting for the new task to start.
   if (node.status.state === 'disconnected') return []
   const options = fillSlot(tasks, view)

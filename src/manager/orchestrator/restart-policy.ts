@@ -14,7 +14,7 @@ import {
   newestTask,
   runsOnlyOnce,
 } from '../../model/tasks/task-predicates.js'
-import { restartRules, statusTimeMs } from './spec.js'
+import { getRestartRules, statusTimeMs } from './spec.js'
 
 /**
  * Whether the restart policy replaces a task that has ended, or is about to.
@@ -23,7 +23,7 @@ import { restartRules, statusTimeMs } from './spec.js'
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go.
  */
 export function shouldRestart(task: Task): boolean {
-  const rules = restartRules(task.spec.RestartPolicy)
+  const rules = getRestartRules(task.spec.RestartPolicy)
   if (rules.condition === 'none') return false
   const isJobTask = task.jobIteration !== undefined
   if (hasCompleted(task) && (isJobTask || mayComplete(task))) return false
@@ -50,7 +50,7 @@ export function isFinal(task: Task): boolean {
  * dependency is down. Waiting for that dependency instead would block an application that can run without it.
  */
 export function withExcusedAttempts(task: Task, lacksDependency: () => boolean): Task {
-  if (task.restart === undefined || restartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
+  if (task.restart === undefined || getRestartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
   const isExcused = task.status.failure === 'lost' || lacksDependency()
   return isExcused ? { ...task, restart: { ...task.restart, attempts: 0, timesMs: [] } } : task
 }
@@ -134,7 +134,7 @@ export interface NextRestart {
  * @param ranMs how long the task was RUNNING; undefined if unknown.
  * @param failedUpdate whether the task's failure has just been counted against the service's update.
  */
-export function nextRestart(
+export function planNextRestart(
   service: Pick<Service, 'spec' | 'specVersion'>,
   task: Task,
   ranMs: number | undefined,
@@ -154,7 +154,7 @@ export function nextRestart(
     const earlierFailureId = isQuick ? before?.firstFailureId : undefined
     restart.firstFailureId = earlierFailureId ?? task.id
   }
-  const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
+  const { windowMs, maxAttempts } = getRestartRules(service.spec.TaskTemplate?.RestartPolicy)
   if (windowMs > 0 && maxAttempts > 0) {
     const recentTimesMs = before?.timesMs?.filter((atMs) => atMs > nowMs - windowMs) ?? []
     restart.timesMs = [...recentTimesMs, nowMs]
@@ -168,7 +168,7 @@ export function nextRestart(
   if (failedUpdate || before?.failedUpdate) restart.failedUpdate = true
   const backoffMs = nextBackoffMs(task)
   if (backoffMs !== undefined) restart.backoffMs = backoffMs
-  return { restart, delayMs: backoffMs ?? restartRules(task.spec.RestartPolicy).delayMs }
+  return { restart, delayMs: backoffMs ?? getRestartRules(task.spec.RestartPolicy).delayMs }
 }
 
 /** Whether a task has ended before it became stable, as in a crash loop. */
@@ -179,7 +179,7 @@ function hasFailedQuickly(task: Task, ranMs: number | undefined): boolean {
   // A deployed task that never became healthy was not stable, however long its start took.
   if (isMonitored(task) && task.verdict !== 'healthy') return true
   const lastedMs = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
-  return lastedMs < Math.max(stableMs, restartRules(task.spec.RestartPolicy).delayMs)
+  return lastedMs < Math.max(stableMs, getRestartRules(task.spec.RestartPolicy).delayMs)
 }
 
 /** Returns the first failed task of the latest crash loop. Later failures are often only its consequences. */
@@ -193,7 +193,7 @@ export function findFirstFailure(tasks: readonly Task[]): Task | undefined {
  * @param nowMs cluster time.
  */
 export function isUnstable(task: Task, nowMs: number): boolean {
-  const { delayMs } = restartRules(task.spec.RestartPolicy)
+  const { delayMs } = getRestartRules(task.spec.RestartPolicy)
   const ranMs = nowMs - statusTimeMs(task)
   return (task.restart?.quickFailures ?? 0) > 0 && ranMs < Math.max(stableMs, delayMs)
 }

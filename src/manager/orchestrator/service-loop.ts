@@ -22,7 +22,7 @@ import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
 import { DirtySet } from './dirty-set.js'
 import { hasSlotOnNode, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated, replicatedView } from './replicated/plan.js'
-import { fillingTasks, fillSlot, groupByNode, groupBySlot, parseSlotKey, keyOfSlot } from './slot.js'
+import { listFillingTasks, fillSlot, groupByNode, groupBySlot, parseSlotKey, getSlotKey } from './slot.js'
 import { updateRules } from './spec.js'
 import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { SlotId } from './task.js'
@@ -173,10 +173,10 @@ class ServiceLoop implements Loop {
       ...plan.removeTaskIds.map((taskId) => ifCurrent((_, write) => write.raise([taskId], TaskState.Remove))),
       ...plan.createSlots.map((slot) =>
         ifCurrent((now, write) => {
-          const key = keyOfSlot(service.id, { slot })
+          const key = getSlotKey(service.id, { slot })
           const current = now.services.get(service.id) ?? service
           const slotTasks = now.tasks.by('slot', key)
-          if (fillingTasks(current, slotTasks).length === 0)
+          if (listFillingTasks(current, slotTasks).length === 0)
             write.create(current, { slot }, fillSlot(slotTasks, this.#buildView(now, current)))
           this.#rollouts.get(service.id)?.touch(key)
         }),
@@ -191,7 +191,7 @@ class ServiceLoop implements Loop {
     for (const [nodeId, slotTasks] of groupByNode(tasks)) {
       const slotId = { nodeId }
       this.#marks.markSlot(serviceId, slotId)
-      if (hasSlotOnNode(service, tx.nodes.get(nodeId)) && fillingTasks(service, slotTasks).length > 0)
+      if (hasSlotOnNode(service, tx.nodes.get(nodeId)) && listFillingTasks(service, slotTasks).length > 0)
         slotIds.push(slotId)
     }
     return this.#planRollout(service, slotIds)
@@ -238,11 +238,11 @@ class ServiceLoop implements Loop {
   #scanSlots(tx: Tx, service: Service, rollout: Rollout, slotIds: readonly SlotId[]): void {
     const slots = slotIds.map((slotId) => ({
       slotId,
-      tasks: tx.tasks.by('slot', keyOfSlot(service.id, slotId)),
+      tasks: tx.tasks.by('slot', getSlotKey(service.id, slotId)),
     }))
     for (const { slotId, tasks } of slots) {
       // Mark only replicated slots as dirty, because `#planGlobal` has already marked all slots of a global service.
-      if ('slot' in slotId && needsAttention(fillingTasks(service, tasks), tx))
+      if ('slot' in slotId && needsAttention(listFillingTasks(service, tasks), tx))
         this.#marks.markSlot(service.id, slotId)
     }
     rollout.scan(this.#buildView(tx, service), slots)
@@ -323,7 +323,7 @@ class ServiceLoop implements Loop {
       }
     }
     const after = tx.tasks.by('slot', key)
-    if ('slot' in slotId && fillingTasks(service, after).length === 0) this.#marks.services.add(serviceId)
+    if ('slot' in slotId && listFillingTasks(service, after).length === 0) this.#marks.services.add(serviceId)
     rollout?.touch(key)
     if (rollout !== undefined) this.#marks.rollouts.add(serviceId)
   }
@@ -395,7 +395,7 @@ class ServiceLoop implements Loop {
   }
 }
 
-export function serviceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
+export function createServiceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
   return (context) => new ServiceLoop(context, fitsInsteadOf)
 }
 

@@ -16,7 +16,7 @@ import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
 import type { NewTaskOptions, SlotId } from './task.js'
-import { findCurrentTask, releaseOfSlot, wouldRevert } from '../policy/current-task.js'
+import { findCurrentTask, getSlotRelease, wouldRevert } from '../policy/current-task.js'
 
 export interface SlotContext {
   readonly service: Service
@@ -33,22 +33,23 @@ export function isOutdated(task: Task, release: Release, { nodeOf }: Pick<SlotCo
  * moves or restarts keeps its release.
  */
 export function getTargetRelease(service: Service, current: Task | undefined): Release {
-  return isHeldBack(service) ? releaseOfSlot(service, current) : service
+  return isHeldBack(service) ? getSlotRelease(service, current) : service
 }
 
 /** Returns the release of the task that follows a current task. */
-export function nextRelease(service: Service, current: Task): Release {
+export function chooseNextRelease(service: Service, current: Task): Release {
   // A task that is never restarted, such as an old migration, is followed by the newest release.
-  return hasEndedForGood(service, current) ? service : releaseOfSlot(service, current)
+  return hasEndedForGood(service, current) ? service : getSlotRelease(service, current)
 }
 
-/** Describes the task to create for an empty slot, that is, one without `fillingTasks`. */
+/** Describes the task to create for an empty slot, that is, one without `listFillingTasks`. */
 export function fillSlot(
   tasks: readonly Task[],
   { service, nodeOf }: SlotContext,
 ): NewTaskOptions & { readonly release: Release } {
   const current = findCurrentTask(tasks)
-  const release = current === undefined ? releaseOfSlot(service, current) : nextRelease(service, current)
+  const release =
+    current === undefined ? getSlotRelease(service, current) : chooseNextRelease(service, current)
   if (current === undefined && release !== service && triesNewestFirst(service)) {
     // The slot falls back to the older release if this task cannot start.
     return { release: service, returnsTo: release.specVersion, desiredState: TaskState.Ready }
@@ -74,12 +75,12 @@ export function hasEndedForGood(service: Service, current: Task): boolean {
 }
 
 /** Returns the key of a slot in indexes and work queues. */
-export function keyOfSlot(serviceId: string, slotId: SlotId): string {
+export function getSlotKey(serviceId: string, slotId: SlotId): string {
   if ('slot' in slotId) return `${serviceId}/slot/${slotId.slot}`
   return `${serviceId}/node/${slotId.nodeId}`
 }
 
-/** The inverse of `keyOfSlot`. */
+/** The inverse of `getSlotKey`. */
 export function parseSlotKey(key: string): { readonly serviceId: string; readonly slotId: SlotId } {
   const [serviceId = '', kind, name = ''] = key.split('/')
   return { serviceId, slotId: kind === 'slot' ? { slot: Number(name) } : { nodeId: name } }
@@ -104,7 +105,7 @@ export function groupByNode(tasks: readonly Task[]): ReadonlyMap<string, readonl
  * Returns the tasks that occupy a slot: those meant to run or, if there are none, an ended task that the restart policy
  * does not replace. An empty result means that the slot needs a new task.
  */
-export function fillingTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
+export function listFillingTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
   // Most slots have only one task, so avoid allocating a new list.
   const desired = tasks.every(isDesired) ? tasks : tasks.filter(isDesired)
   if (desired.length > 0) return desired

@@ -22,7 +22,7 @@ export interface RestartRules {
 
 const defaultDelayMs = 5000
 
-export function restartRules(policy: RestartPolicy | undefined): RestartRules {
+export function getRestartRules(policy: RestartPolicy | undefined): RestartRules {
   const condition = policy?.Condition
   return {
     condition: condition === 'none' || condition === 'on-failure' ? condition : 'any',

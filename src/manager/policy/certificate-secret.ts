@@ -5,7 +5,7 @@ import type { Secret } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 /** Returns the certificate in a secret, or the reason why there is none. */
-export function certificateInSecret(view: View, name: string): SiteCertificate | string {
+export function readSecretCertificate(view: View, name: string): SiteCertificate | string {
   const [secret] = view.secrets.by('name', name.toLowerCase())
   return secret === undefined ? `secret ${name} does not exist` : readSecret(secret)
 }

@@ -32,7 +32,7 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 }
 
 /** Returns the release with which a slot's current task restarts, or with which a new slot starts. */
-export function releaseOfSlot(service: Service, current: Task | undefined): Release {
+export function getSlotRelease(service: Service, current: Task | undefined): Release {
   if (current === undefined || current.requested?.fallBack) {
     // Until a release has proved good, a new slot gets what the others have.
     if (service.good === undefined) return service.slotReleases?.[0] ?? service
@@ -47,13 +47,13 @@ export function releaseOfSlot(service: Service, current: Task | undefined): Rele
 
 /** Whether the slot returns to its earlier release if the current task ends now, before its process has started. */
 export function wouldRevert(service: Service, current: Task): boolean {
-  return releaseOfSlot(service, current) !== getRelease(service, current)
+  return getSlotRelease(service, current) !== getRelease(service, current)
 }
 
 /** Returns the release of the task that would follow this one, or undefined if it has no service. */
 export function findSuccessorRelease(view: View, task: Task): Release | undefined {
   const service = view.services.get(task.serviceId)
-  return service && releaseOfSlot(service, findCurrentTask(view.tasks.by('slot', slotKey(task))))
+  return service && getSlotRelease(service, findCurrentTask(view.tasks.by('slot', slotKey(task))))
 }
 
 /**

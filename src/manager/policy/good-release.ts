@@ -43,7 +43,11 @@ export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean
 }
 
 /** Returns the services that need a network, secret or config for their next tasks. */
-export function servicesNeeding(view: View, kind: keyof typeof referencesOf, id: string): readonly Service[] {
+export function listServicesNeeding(
+  view: View,
+  kind: keyof typeof referencesOf,
+  id: string,
+): readonly Service[] {
   const uses = (spec: ServiceSpec) => referencesOf[kind](spec).includes(id)
   return view.services.by(kind, id).filter((service) => listSpecsInUse(view, service).some(uses))
 }
@@ -57,7 +61,7 @@ export function listKeptPorts(view: View, service: Service): readonly PortConfig
 
   const kept: PortConfig[] = []
   for (const port of earlierPorts) {
-    if (releaseWithPort(service, port) === undefined) continue
+    if (findReleaseWithPort(service, port) === undefined) continue
     const published = publishedText(port)
     // The newest release that publishes a port owns it.
     if (allPorts.find((other) => publishedText(other) === published) !== port) continue
@@ -78,7 +82,7 @@ function bypassesAccessRules(service: Service, port: PortConfig): boolean {
 }
 
 /** Returns the earlier release to which a port of `Service.earlierEndpoints` belongs. */
-export function releaseWithPort(service: Service, port: PortConfig): Release | undefined {
+export function findReleaseWithPort(service: Service, port: PortConfig): Release | undefined {
   const endpoint = service.earlierEndpoints?.find(({ ports }) => ports.includes(port))
   return earlierReleases(service).find(({ spec }) => isDeepStrictEqual(spec.EndpointSpec, endpoint?.spec))
 }

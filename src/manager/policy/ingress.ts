@@ -8,6 +8,6 @@ export function needsIngress(spec: ServiceSpec): boolean {
 }
 
 /** The network of the routing mesh, if it has not been removed. */
-export function ingressNetwork(view: View): Network | undefined {
+export function findIngressNetwork(view: View): Network | undefined {
   return view.networks.list().find(({ spec }) => spec.Ingress === true)
 }

@@ -77,7 +77,7 @@ export interface AwaitedImage {
  * Returns the nodes that get a service's new image (`skep.image=local`) ahead of a stop-first update, so that the slots
  * do not wait for their transfers one after the other. The scheduler prefers these nodes for the new tasks.
  */
-export function awaitedImage(view: View, service: Service): AwaitedImage | undefined {
+export function findAwaitedImage(view: View, service: Service): AwaitedImage | undefined {
   const { id, spec } = service
   const image = view.localImages.get(getLocalDigest(spec))
   if (image === undefined) return undefined
@@ -109,12 +109,12 @@ const namedNodes = 3
  * Formats a status such as `waits for its image to reach node-2 (12 MiB of 300 MiB), node-3 (REASON OF A FAILURE)`.
  * Covers the nodes that an update waits for, and those whose new task waits.
  */
-export function imageWaitText(view: View, service: Service): string | undefined {
+export function describeImageWait(view: View, service: Service): string | undefined {
   const image = view.localImages.get(getLocalDigest(service.spec))
   if (image === undefined) return undefined
-  const nodes = new Map(awaitedImage(view, service)?.nodes)
+  const nodes = new Map(findAwaitedImage(view, service)?.nodes)
   for (const task of view.tasks.by('service', service.id)) {
-    if (awaitedDigest(task) !== image.id) continue
+    if (findAwaitedDigest(task) !== image.id) continue
     const node = view.nodes.get(task.nodeId)
     if (node === undefined) continue
     if (node.id in image.transfers || node.id in image.failures) nodes.set(node.id, node)
@@ -135,14 +135,14 @@ export function describeTransfer({ transfers, failures }: LocalImage, nodeId: st
 }
 
 /** Returns the digest of the local image that a task is waiting for, if any. Its node may already have the image. */
-export function awaitedDigest(task: Task): string | undefined {
+export function findAwaitedDigest(task: Task): string | undefined {
   const { state } = task.status
   const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
   return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
 }
 
 /** Lists the built images that services use now. The leader saves them with the swarm's state. */
-export function imagesToSave(view: View): readonly LocalImage[] {
+export function listImagesToSave(view: View): readonly LocalImage[] {
   if (getCluster(view)?.backupTarget === undefined) return []
   const digests = new Set(
     view.services

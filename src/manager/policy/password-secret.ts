@@ -11,7 +11,7 @@ const hashes = [
 ]
 
 /** Returns the lines `USER:HASH` of the htpasswd file in a secret, or the reason why there are none. */
-export function usersInSecret(view: View, name: string): readonly string[] | string {
+export function readSecretUsers(view: View, name: string): readonly string[] | string {
   const [secret] = view.secrets.by('name', name.toLowerCase())
   return secret === undefined ? `secret ${name} does not exist` : readUsers(secret)
 }

@@ -7,7 +7,7 @@ import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDead } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
-import { sameButPlacement, sameEndpoint } from './same-spec.js'
+import { sameButPlacement, isSameEndpoint } from './same-spec.js'
 
 function readOptions(labels: Labels): PublishOptions {
   const { ingress, publishAddr } = parseNetworkLabels(labels ?? {})
@@ -21,7 +21,7 @@ function storedOptions({ publishOptions, serviceAnnotations }: Task): PublishOpt
 /** Whether the service's spec leaves the task running, apart from its placement. Agrees with `isTaskDirty`. */
 function runsSpec(task: Task, { spec, specVersion }: Service): boolean {
   if (task.specVersion === specVersion) return true
-  if (task.endpoint !== undefined && !sameEndpoint(spec.EndpointSpec, task.endpoint.spec)) return false
+  if (task.endpoint !== undefined && !isSameEndpoint(spec.EndpointSpec, task.endpoint.spec)) return false
   if (labelsReplaceTasks(task.serviceAnnotations.labels, spec.Labels)) return false
   return sameButPlacement(task.spec, spec.TaskTemplate ?? {})
 }

@@ -14,12 +14,15 @@ export function listRevisions(view: Pick<View, 'revisions'>, serviceId: string):
 }
 
 /** Returns the revision that the service's last rollback has replaced. A scale may have added others since. */
-export function lastUndoneRevision(view: Pick<View, 'revisions'>, serviceId: string): Revision | undefined {
+export function findLastUndoneRevision(
+  view: Pick<View, 'revisions'>,
+  serviceId: string,
+): Revision | undefined {
   return listRevisions(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
 }
 
 /** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
-export function recentSpecs(view: View): readonly WithName<ServiceSpec>[] {
+export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
   const specs: WithName<ServiceSpec>[] = []
   for (const service of view.services.unsorted()) {
@@ -42,7 +45,7 @@ export function recentSpecs(view: View): readonly WithName<ServiceSpec>[] {
 }
 
 /** Returns all specs to which a rollback of a service or of a stack can return. */
-export function rollbackTargets(view: View): readonly ServiceSpec[] {
+export function listRollbackTargets(view: View): readonly ServiceSpec[] {
   return [
     ...view.revisions.list().map(({ spec }) => spec),
     ...view.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),

@@ -2,11 +2,11 @@
 import { memoize } from '../../env/memoize.js'
 import { byText } from '../../env/order.js'
 import type { EndpointSpec, Mount, TaskSpec } from '../../model/spec/index.js'
-import { sameValue } from './equal.js'
+import { isSameValue } from './equal.js'
 
 /** Caches comparisons, because every task of a service compares the same two spec objects. */
 export const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
-  sameValue(comparable(old), comparable(current)),
+  isSameValue(comparable(old), comparable(current)),
 )
 
 /**
@@ -63,8 +63,8 @@ function sortedBy<T>(
 }
 
 /** Compares the mode and ports of two endpoint specs, after filling in their defaults. */
-export function sameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): boolean {
-  return sameValue(withDefaults(desired ?? {}), withDefaults(actual))
+export function isSameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): boolean {
+  return isSameValue(withDefaults(desired ?? {}), withDefaults(actual))
 }
 
 function withDefaults({ Mode, Ports }: EndpointSpec): EndpointSpec {

@@ -10,7 +10,7 @@ import { leaderFacts, type ProblemSource } from './problem.js'
 const recheckMs = 1000
 
 /** Deletes an acknowledgement when it expires, or as soon as its problem has ended, so that it hides no later one. */
-export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
+export function createAcknowledgementLoop(manager: ProblemSource): LoopFactory {
   return ({ store, newQueue }) => {
     const queue = newQueue()
     const hasAny = () => getCluster(store.view)?.acknowledgements !== undefined

@@ -31,17 +31,11 @@ import { hasEnded } from '../../model/volumes/volume-move.js'
 import { findDataLocations, listRequiredCopies } from '../data/locations.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
-import { declaringSpec, mayMount } from '../data/mounts.js'
+import { findDeclaringSpec, mayMount } from '../data/mounts.js'
 import { listDroppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
-import {
-  listCopies,
-  findCopy,
-  hostnameOfCopy,
-  readyNodeWithHostname,
-  serviceOfReplica,
-} from '../data/copies.js'
+import { listCopies, findCopy, getCopyHostname, findReadyNode, findReplicaService } from '../data/copies.js'
 import { describeWait, suggestRestore, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -54,7 +48,7 @@ import {
 } from './problem.js'
 
 /** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
-export function droppedDataProblems(view: View, services: readonly Service[]): readonly Problem[] {
+export function findDroppedDataProblems(view: View, services: readonly Service[]): readonly Problem[] {
   const names = new Set(services.map(({ spec }) => spec.Name.toLowerCase()))
   const copies = view.localVolumes
     .unsorted()
@@ -62,10 +56,10 @@ export function droppedDataProblems(view: View, services: readonly Service[]): r
   return copies.flatMap((copy) =>
     listDroppedMounts(view, copy).flatMap(
       ({ serviceName: name, slot, target, subpath, isAbandoned }): Problem | readonly [] => {
-        const service = serviceOfReplica(view, name)
+        const service = findReplicaService(view, name)
         if (service === undefined || isAbandoned) return []
         const { previousSpec = {} } = service
-        const hostname = hostnameOfCopy(view, copy)
+        const hostname = getCopyHostname(view, copy)
         const before = mountAt(previousSpec, target)
         // After a rollback, the previous spec is the one that the user has rejected.
         const hadIt =
@@ -92,7 +86,7 @@ export function droppedDataProblems(view: View, services: readonly Service[]): r
 }
 
 /** Finds the anonymous volumes with data that a service's replica has started without. */
-export function leftVolumeProblems(view: View, service: Service): readonly Problem[] {
+export function findLeftVolumeProblems(view: View, service: Service): readonly Problem[] {
   const { Name: name } = service.spec
   const problems: Problem[] = []
   for (const { volume, owner } of listLeftVolumes(view, service)) {
@@ -137,17 +131,17 @@ function csvField(text: string): string {
 /**
  * Finds volumes that a restored swarm runs from an older copy, because the node with the newer files returned too late.
  */
-export function newerDataProblems(view: View): readonly Problem[] {
+export function findNewerDataProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (!copy.isNewer || view.nodes.get(copy.nodeId) === undefined) return []
     const used = listCopies(view, copy).filter(({ users }) =>
-      users.some((replica) => serviceOfReplica(view, replica)),
+      users.some((replica) => findReplicaService(view, replica)),
     )
     if (used.length === 0) return []
     return {
       id: problemId('newer', copy.id, copy.oldSinceMs),
       kind: 'data-left-behind',
-      text: `${hostnameOfCopy(view, copy)} has returned with newer files in ${volumeKey(copy)} than those that the restored swarm has started on`,
+      text: `${getCopyHostname(view, copy)} has returned with newer files in ${volumeKey(copy)} than those that the restored swarm has started on`,
       remedies: [
         ...used.map((older) => ({
           text: `Switch to the newer files. What was written since the restore stays behind on ${nodeArgument(view, older)}.`,
@@ -167,11 +161,11 @@ export const failedInitId = ({ source, failedInit }: LocalVolume): string =>
  * Finds the volumes that a failed first start has left half initialized. The problem stays even if a later task runs,
  * because database images skip their init scripts once the directory has files.
  */
-export function failedInitProblems(view: View): readonly Problem[] {
+export function findFailedInitProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (copy.failedInit === undefined) return []
     const users = copy.users.filter(
-      (replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy),
+      (replica) => findReplicaService(view, replica) && mayMount(view, replica, copy),
     )
     const services = [...new Set(users.map(parseServiceName))]
     if (services.length === 0) return []
@@ -184,7 +178,7 @@ export function failedInitProblems(view: View): readonly Problem[] {
     return {
       id: failedInitId(copy),
       kind: 'half-initialized',
-      text: `the first start of ${replica} failed after it had written to ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}, so later starts may skip the rest of its init scripts`,
+      text: `the first start of ${replica} failed after it had written to ${volumeKey(copy)} on ${getCopyHostname(view, copy)}, so later starts may skip the rest of its init scripts`,
       remedies: [
         {
           text: 'See what has failed. If you complete the data by hand, accept this problem.',
@@ -210,7 +204,10 @@ const replacedNoteMs = 24 * 3600_000
  * Warns of tasks that have started on a directory whose contents somebody has replaced, so that Skep's marker is gone.
  * A user's restore looks the same, so this is only a warning.
  */
-export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Service): readonly Warning[] {
+export function findReplacedDataWarnings(
+  { view, nowMs }: ProblemFacts,
+  service: Service,
+): readonly Warning[] {
   if (!mayMountLocally(service)) return []
   const { id, spec } = service
   return view.tasks
@@ -223,7 +220,7 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
         const copy = findCopy(view, mount, task.nodeId ?? '')
         if (!copy || !former?.hasFiles || former.id === undefined || now?.id !== replacementId(former.id))
           return []
-        const text = `${replicaName(task)} has started on files that somebody has put in the place of its ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`
+        const text = `${replicaName(task)} has started on files that somebody has put in the place of its ${volumeKey(copy)} on ${getCopyHostname(view, copy)}`
         return { text, services: [spec.Name] }
       }),
     )
@@ -233,14 +230,14 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
  * Finds the data of a service without tasks that is gone, or is on a dead or removed node. A service with tasks needs
  * no such check, because its waiting task reports the loss.
  */
-export function unreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
+export function findUnreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
   const { Name: name } = spec
   return view.localVolumes.by('service', name).flatMap((copy): Problem | readonly [] => {
     const node = view.nodes.get(copy.nodeId)
     if (node !== undefined && node.status.state !== 'down' && !copy.isMismatched) return []
     if (!copy.users.some((replica) => parseServiceName(replica) === name && mayMount(view, replica, copy)))
       return []
-    const hostname = hostnameOfCopy(view, copy)
+    const hostname = getCopyHostname(view, copy)
     const { fate, keep } = describeLoss(view, copy)
     return {
       id: problemId(
@@ -271,7 +268,7 @@ function describeLoss(view: View, copy: Copy): { readonly fate: string; readonly
 }
 
 /** Finds the containers outside the swarm that have started to write to the data of a running task. */
-export function secondWriterProblems(view: View, service: Service): readonly Problem[] {
+export function findSecondWriterProblems(view: View, service: Service): readonly Problem[] {
   if (!mayMountLocally(service)) return []
   const { id, spec } = service
   return view.tasks.by('service', id).flatMap((task): Problem | readonly [] => {
@@ -359,7 +356,7 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
         : location.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)
-  const spec = declaringSpec(view, task)
+  const spec = findDeclaringSpec(view, task)
   // `all` does not count, because `skep deploy` adds it by itself.
   const declared = readValidLabel(spec.Labels, 'skep.data') ?? []
   if (spec.Labels?.[backupLabel] !== undefined || mounts.some(({ target }) => declared.includes(target)))
@@ -390,7 +387,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
 
 /** Returns the remedy that gets back the data of a removed node. */
 function suggestRejoin(view: View, copy: Copy): Remedy {
-  const namesake = readyNodeWithHostname(view, copy)
+  const namesake = findReadyNode(view, copy)
   if (namesake === undefined) return { text: `Join the host ${nodeArgument(view, copy)} to the swarm again.` }
   const node = nodeArgument(view, namesake)
   return {
@@ -433,7 +430,7 @@ export function moveProblems(view: View): readonly Problem[] {
       .flatMap((volume) => listCopies(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
     const services = [...new Set(replicas.map(parseServiceName))]
-    if (!isStuck && replicas.length > 0 && !replicas.some((replica) => serviceOfReplica(view, replica)))
+    if (!isStuck && replicas.length > 0 && !replicas.some((replica) => findReplicaService(view, replica)))
       return []
     const base = {
       id: problemId('move', id, isStuck ? 'stuck' : state),

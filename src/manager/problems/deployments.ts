@@ -14,7 +14,7 @@ import { findChangedFiles } from '../data/changed-files.js'
 import { listDroppedData, listReturningMounts, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { hasReached } from '../orchestrator/status/stage.js'
-import { serviceState } from '../orchestrator/index.js'
+import { computeServiceState } from '../orchestrator/index.js'
 import { explainAutoRollback } from '../orchestrator/status/service-state.js'
 import {
   listDeployedServices,
@@ -166,7 +166,7 @@ function culpritText(
 ): string {
   const [service] = view.services.by('name', cause.serviceName.toLowerCase())
   if (service === undefined || culpritProblem === undefined) return causeSentence(cause)
-  const { state, reason } = serviceState(view, service, nowMs)
+  const { state, reason } = computeServiceState(view, service, nowMs)
   // This reason begins with the replica's name.
   if (state === 'failing' || state === 'exited') return reason
   // The service may have had another update since the deployment.
@@ -186,7 +186,7 @@ export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [nam
   return view.services.by('name', name?.toLowerCase()).some((service) => {
     const attempt = findOpenDeployment(view, getStackName(service))?.attempt
     if (attempt?.state !== 'running' || nowMs - attempt.startedAtMs >= usualDeploymentMs) return false
-    return service.waitsFor !== undefined || serviceState(view, service, nowMs).state === 'updating'
+    return service.waitsFor !== undefined || computeServiceState(view, service, nowMs).state === 'updating'
   })
 }
 
@@ -197,7 +197,7 @@ function judgeReturn(
 ): 'none' | 'works' | 'fails' {
   if (service?.updateStatus?.previousFails) return 'fails'
   if (service === undefined || explainAutoRollback(view, service) === undefined) return 'none'
-  const { state } = serviceState(view, service, nowMs)
+  const { state } = computeServiceState(view, service, nowMs)
   return state === 'paused' || state === 'failing' || state === 'exited' ? 'fails' : 'works'
 }
 
@@ -268,7 +268,7 @@ function suggestCauseRemedies(ofCulprit: Problem | undefined): readonly Remedy[]
 /** Whether the service's only problem is a paused or waiting update, and not a loss of replicas. */
 function isOnlyHeld({ view, nowMs }: ProblemFacts, service: Service): boolean {
   if (service.waitsFor === undefined && !isPaused(service)) return false
-  const { running, desired } = serviceState(view, service, nowMs)
+  const { running, desired } = computeServiceState(view, service, nowMs)
   const hasStarted = view.tasks.by('service', service.id).some(({ status }) => status.container !== undefined)
   return running === desired || isJob(service.spec) || !hasStarted
 }

@@ -8,30 +8,30 @@ import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { findOpenDeployment, type Attempted } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
 import {
-  droppedDataProblems,
-  failedInitProblems,
-  leftVolumeProblems,
+  findDroppedDataProblems,
+  findFailedInitProblems,
+  findLeftVolumeProblems,
   moveProblems,
-  newerDataProblems,
-  replacedDataWarnings,
+  findNewerDataProblems,
+  findReplacedDataWarnings,
 } from './data.js'
 import { withDeployment } from './deployments.js'
 import { findEncryptionProblems } from './encryption.js'
 import { findNodeConditions } from './node-conditions.js'
-import { keyProblems } from './keys.js'
-import { loopProblem, loopProblems } from './loop-errors.js'
+import { findKeyProblems } from './keys.js'
+import { loopProblem, findLoopProblems } from './loop-errors.js'
 import {
   listSilentManagers,
-  networkProblems,
-  nodeProblems,
+  findNetworkProblems,
+  findNodeProblems,
   noLeaderProblem,
-  simulatedNodeProblems,
-  unfinishedJoinWarnings,
+  findSimulatedNodeProblems,
+  findUnfinishedJoinWarnings,
 } from './nodes.js'
-import { listeningProblems } from './ports.js'
+import { findListeningProblems } from './ports.js'
 import type { Findings, Problem, ProblemFacts, Warning } from './problem.js'
-import { serviceProblems, stoppingWarnings } from './services.js'
-import { expiryWarnings } from './users.js'
+import { findServiceProblems, findStoppingWarnings } from './services.js'
+import { findExpiryWarnings } from './users.js'
 
 export { getConfirmedPhase } from '../policy/encryption.js'
 
@@ -113,27 +113,27 @@ function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings>
     for (const service of services) check(service.id, () => find(service))
   }
 
-  checkSwarm(() => ({ problems: loopProblems(facts) }))
-  checkSwarm(() => ({ problems: nodeProblems(facts) }))
-  checkSwarm(() => ({ problems: networkProblems(facts) }))
-  checkSwarm(() => ({ problems: simulatedNodeProblems(view) }))
-  checkSwarm(() => ({ problems: droppedDataProblems(view, services) }))
-  checkSwarm(() => ({ problems: newerDataProblems(view) }))
-  checkSwarm(() => ({ problems: failedInitProblems(view) }))
+  checkSwarm(() => ({ problems: findLoopProblems(facts) }))
+  checkSwarm(() => ({ problems: findNodeProblems(facts) }))
+  checkSwarm(() => ({ problems: findNetworkProblems(facts) }))
+  checkSwarm(() => ({ problems: findSimulatedNodeProblems(view) }))
+  checkSwarm(() => ({ problems: findDroppedDataProblems(view, services) }))
+  checkSwarm(() => ({ problems: findNewerDataProblems(view) }))
+  checkSwarm(() => ({ problems: findFailedInitProblems(view) }))
   checkSwarm(() => ({ problems: moveProblems(view) }))
-  checkSwarm(() => ({ problems: keyProblems(view) }))
+  checkSwarm(() => ({ problems: findKeyProblems(view) }))
   checkSwarm(() => findNodeConditions(view))
   checkSwarm(() => findEncryptionProblems(facts))
-  checkEachService((service) => listeningProblems(view, service))
+  checkEachService((service) => findListeningProblems(view, service))
   for (const part of parts) checkSwarm(() => part.findInSwarm?.(facts))
   for (const part of parts) checkEachService((service) => part.findInService?.(facts, service))
-  checkEachService((service) => ({ problems: leftVolumeProblems(view, service) }))
-  checkEachService((service) => ({ problems: serviceProblems(facts, service) }))
+  checkEachService((service) => ({ problems: findLeftVolumeProblems(view, service) }))
+  checkEachService((service) => ({ problems: findServiceProblems(facts, service) }))
 
-  checkEachService((service) => ({ warnings: replacedDataWarnings(facts, service) }))
-  checkSwarm(() => ({ warnings: stoppingWarnings(view) }))
-  checkSwarm(() => ({ warnings: expiryWarnings(facts) }))
-  checkSwarm(() => ({ warnings: unfinishedJoinWarnings(facts) }))
+  checkEachService((service) => ({ warnings: findReplacedDataWarnings(facts, service) }))
+  checkSwarm(() => ({ warnings: findStoppingWarnings(view) }))
+  checkSwarm(() => ({ warnings: findExpiryWarnings(facts) }))
+  checkSwarm(() => ({ warnings: findUnfinishedJoinWarnings(facts) }))
 
   // Deployments come last, because the problem of a deployment replaces those of its services.
   for (const deployment of deployments) {

@@ -3,7 +3,7 @@ import { argv } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Problem } from './problem.js'
 
-export function keyProblems(view: View): readonly Problem[] {
+export function findKeyProblems(view: View): readonly Problem[] {
   const rotation = getCluster(view)?.keyRotation
   if (rotation === undefined || rotation.step === 'finish') return []
   return [

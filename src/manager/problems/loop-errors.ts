@@ -7,7 +7,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import { problemId, type Problem, type ProblemFacts } from './problem.js'
 
 /** Finds the objects whose work keeps throwing, on the leader or on a node. */
-export function loopProblems(facts: ProblemFacts): readonly Problem[] {
+export function findLoopProblems(facts: ProblemFacts): readonly Problem[] {
   const { view } = facts
   const problems: Problem[] = []
   for (const error of getCluster(view)?.loopErrors ?? []) problems.push(...loopProblem(facts, error))

@@ -16,7 +16,7 @@ import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, findSuspects, type LostLink } from '../policy/broken-networks.js'
-import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'
+import { hasRejoined, restoreGoal, findReplicaService } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
 import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
@@ -57,7 +57,7 @@ export function listSilentManagers({ view, managerStatus }: ProblemFacts): reado
 }
 
 /** Finds dead and full nodes. A disconnected node is not among them, because it returns or goes down by itself. */
-export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
+export function findNodeProblems(facts: ProblemFacts): readonly Problem[] {
   return facts.view.nodes.unsorted().flatMap((node) => findNodeProblem(facts, node) ?? [])
 }
 
@@ -97,7 +97,7 @@ const slowJoinMs = 60_000
  * Warns of nodes that began to join, but have never connected. This is no problem yet, because the join may still be
  * running in the background.
  */
-export function unfinishedJoinWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
+export function findUnfinishedJoinWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
   return view.nodes
     .unsorted()
     .filter(({ description, createdAtMs }) => description === undefined && unixMs - createdAtMs > slowJoinMs)
@@ -108,7 +108,7 @@ export function unfinishedJoinWarnings({ view, unixMs }: ProblemFacts): readonly
 }
 
 /** Finds simulated nodes in a swarm with real ones. Their tasks count as running, but do not exist. */
-export function simulatedNodeProblems(view: View): readonly Problem[] {
+export function findSimulatedNodeProblems(view: View): readonly Problem[] {
   const nodes = view.nodes.unsorted()
   if (allowsSimulatedNodes(view) || !nodes.some(isRealNode)) return []
   return nodes
@@ -126,7 +126,7 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
 }
 
 /** Finds the nodes whose data plane is broken. A node that is down has a problem of its own, which explains the rest. */
-export function networkProblems(facts: ProblemFacts): readonly Problem[] {
+export function findNetworkProblems(facts: ProblemFacts): readonly Problem[] {
   const nodes = facts.view.nodes.unsorted()
   const lostLinks = new Map(findSuspects(nodes, facts.nowMs).map(({ node, links }) => [node, links]))
   const problems: Problem[] = []
@@ -286,7 +286,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   if (copies.length === 0)
     return [{ text: 'If it will not return, remove it.', command: argv('skep host rm', name) }]
   const waiting = copies.filter(({ source }) => findActiveMove(view, source) === undefined)
-  const isNeeded = ({ users }: LocalVolume) => users.some((replica) => serviceOfReplica(view, replica))
+  const isNeeded = ({ users }: LocalVolume) => users.some((replica) => findReplicaService(view, replica))
   if (waiting.some((copy) => isNeeded(copy) && restoreGoal(view, copy) !== undefined))
     return [
       {

@@ -9,7 +9,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { isMidUpdate } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
-import { waitingReason } from '../orchestrator/index.js'
+import { explainWaiting } from '../orchestrator/index.js'
 import { problemId, type Remedy, type Problem, type Warning } from './problem.js'
 
 /** @param where where the user names the port. */
@@ -28,9 +28,9 @@ export const suggestNotReadyRemedy = (service: string): Remedy => ({
 
 /**
  * Finds a task that its published ports or its proxy cannot reach. A container without any socket is only a warning,
- * because it may be slow, or open its port on demand. Skips a task that blocks an update: `serviceState` reports that.
+ * because it may be slow, or open its port on demand. Skips a task that blocks an update: `computeServiceState` reports that.
  */
-export function listeningProblems(
+export function findListeningProblems(
   view: View,
   service: Service,
 ): { problems: Problem[]; warnings: Warning[] } {
@@ -44,7 +44,7 @@ export function listeningProblems(
   if (task === undefined || (isSite(spec.Labels) && faulty.length === tasks.length))
     return { problems: [], warnings: [] }
   const common = {
-    text: waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) }),
+    text: explainWaiting(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) }),
     services: [name],
   }
   if (getPortFault(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }

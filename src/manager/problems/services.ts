@@ -13,10 +13,10 @@ import { isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import {
   isSettled,
-  serviceState,
-  slotFacts,
+  computeServiceState,
+  collectSlotFacts,
   listSlots,
-  slotStates,
+  listSlotStates,
   hasGivenUp,
   type ServiceState,
   type SlotState,
@@ -29,8 +29,8 @@ import {
   suggestDataFaultRemedies,
   suggestDataWaitRemedies,
   suggestScratch,
-  secondWriterProblems,
-  unreachableDataProblems,
+  findSecondWriterProblems,
+  findUnreachableDataProblems,
 } from './data.js'
 import { namePortSetting, suggestNotReadyRemedy, suggestPortRemedies } from './ports.js'
 import {
@@ -42,27 +42,27 @@ import {
   type Warning,
 } from './problem.js'
 import { replicaName } from '../../model/volumes/local-volumes.js'
-import { slotState } from '../orchestrator/status/slot-state.js'
+import { computeSlotState } from '../orchestrator/status/slot-state.js'
 
 /** Finds the problems of one service: its state, its schedule, and its data while it has no tasks. */
-export function serviceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {
+export function findServiceProblems(facts: ProblemFacts, service: Service): readonly Problem[] {
   const { view, nowMs } = facts
-  const state = serviceState(view, service, nowMs)
+  const state = computeServiceState(view, service, nowMs)
   const isIdle = state.state === 'stopped' || state.state === 'scheduled' || awaitsRun(service)
   const runsCommand = state.state === 'updating' && isOneOff(service.spec)
   const isPlanned = runsCommand || (state.state === 'pending' && waitsOnlyForBackup(facts, service))
 
   const problems: Problem[] = []
   if (!isSettled(state) && !isPlanned) problems.push(describeUnsettled(facts, service, state))
-  if (isIdle) problems.push(...unreachableDataProblems(view, service))
-  problems.push(...secondWriterProblems(view, service))
+  if (isIdle) problems.push(...findUnreachableDataProblems(view, service))
+  problems.push(...findSecondWriterProblems(view, service))
   if (!service.isStopped) problems.push(...findSkippedRun(service))
   return problems
 }
 
 /** Whether each missing replica is stopped or paused for a backup, or starts after it. Those steps have time limits. */
 function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): boolean {
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   const isHalted = (task: Task) => {
     const { dataWait } = task.status
     if (dataWait?.kind === 'locked') return dataWait.lock.kind === 'backup' && isActiveTask(task)
@@ -70,7 +70,7 @@ function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): bo
     return step === 'stopping' || step === 'copying changes' || step === 'finishing'
   }
   const missing = listSlots(view, service).filter(
-    (tasks) => (slotState(tasks, facts)?.state ?? 'waiting') === 'waiting',
+    (tasks) => (computeSlotState(tasks, facts)?.state ?? 'waiting') === 'waiting',
   )
   return missing.length > 0 && missing.every((tasks) => tasks.some(isHalted))
 }
@@ -81,7 +81,7 @@ const awaitsRun = ({ cron }: Service) => cron !== undefined && cron.run === unde
 const usualStopNanos = 10 * second
 
 /** Finds the containers of removed services that may run on for a while, because no list of services shows them. */
-export function stoppingWarnings(view: View): readonly Warning[] {
+export function findStoppingWarnings(view: View): readonly Warning[] {
   const getGracePeriod = ({ spec }: Task) => spec.ContainerSpec?.StopGracePeriod ?? 0
   const lingering = view.tasks
     .by('phase', 'stopping')
@@ -107,7 +107,7 @@ function describeUnsettled(facts: ProblemFacts, service: Service, current: Servi
   const dataRemedies = suggestDataRemedies(facts.view, active)
   const isPending = state === 'pending'
   const dataReason = isPending ? describeDataWait(facts.view, active) : undefined
-  const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
+  const slots = listSlotStates(facts.view, collectSlotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
   // A crash loop is one problem, whether or not its task runs at the moment.
   const steady = running - slots.filter(isRecovering).length

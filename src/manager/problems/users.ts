@@ -19,7 +19,7 @@ export function renewalCommand({ id, role, stacks }: User): Argv {
 }
 
 /** Finds the credentials that expire soon. After that, the refusal of the user's requests gives the reason. */
-export function expiryWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
+export function findExpiryWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
   return view.users.unsorted().flatMap((user) => {
     const { id, createdAtMs, expiresAtMs } = user
     const noticeMs = Math.min(longestNoticeMs, (expiresAtMs - createdAtMs) * noticeFraction)

@@ -2,7 +2,7 @@
 // task that can run anywhere avoids the only node that is large enough for a database.
 import { memoize } from '../../env/memoize.js'
 import type { Task } from '../../model/objects.js'
-import { failingFilter } from './filters/index.js'
+import { findFailingFilter } from './filters/index.js'
 import type { NodeClasses } from './node-class.js'
 import type { NodeSet } from './node-set.js'
 import { listHostPorts, type Requirements } from './requirements.js'
@@ -24,7 +24,7 @@ export function takesResources(task: Task): boolean {
 export function hasChoice(nodes: NodeSet, requirements: Requirements): boolean {
   let count = 0
   for (const state of nodes.nodes()) {
-    if (failingFilter(state, requirements) === undefined) count++
+    if (findFailingFilter(state, requirements) === undefined) count++
     if (count > 1) return true
   }
   return false

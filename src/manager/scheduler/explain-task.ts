@@ -11,7 +11,12 @@ import { waitText } from '../data/waits.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
 import { listOtherSlotTasks } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { findDataLocations, locationText, listMissingVolumes, listRequiredCopies } from '../data/locations.js'
+import {
+  findDataLocations,
+  formatLocation,
+  listMissingVolumes,
+  listRequiredCopies,
+} from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { NodeSet } from './node-set.js'
 import { getRequirements } from './requirements.js'
@@ -69,7 +74,7 @@ export async function explainTask(
     const missing = listMissingVolumes(locations, verdict.nodeId)
     const reasons = [
       ...verdict.reasons,
-      ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
+      ...missing.map((copy) => ({ filter: 'local data', text: formatLocation(view, copy) })),
     ]
     return { ...verdict, fits: reasons.length === 0, reasons }
   }
@@ -83,7 +88,7 @@ export async function explainTask(
   return {
     summary: summarizeTask(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
-    localData: locations.flatMap(listRequiredCopies).map((copy) => locationText(view, copy)),
+    localData: locations.flatMap(listRequiredCopies).map((copy) => formatLocation(view, copy)),
     nodes: verdicts.sort(byName),
   }
 }

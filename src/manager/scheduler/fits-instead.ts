@@ -6,7 +6,7 @@ import type { Task } from '../../model/objects.js'
 import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { failingFilter } from './filters/index.js'
+import { findFailingFilter } from './filters/index.js'
 import { findDataLocations, listMissingVolumes } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { getTaskLoad } from './node-info.js'
@@ -41,7 +41,7 @@ export function findNodeForReplacement(store: TimedView, task: Task, old: Task):
  * Returns those of `others` that must leave one node, so that the pending `task` fits there. The result is empty if
  * removing them would help on no node.
  */
-export function tasksInTheWay(store: TimedView, task: Task, others: readonly Task[]): readonly Task[] {
+export function listTasksInTheWay(store: TimedView, task: Task, others: readonly Task[]): readonly Task[] {
   const { view } = store
   for (const [nodeId, othersOnNode] of groupBy(others, (other) => other.nodeId)) {
     if (nodeId === undefined || isBoundToOtherNode(task, nodeId)) continue
@@ -140,7 +140,7 @@ function createFitTest(store: TimedView, task: Task, others: readonly Task[]): (
     if (node !== undefined) nodes.setNode(node)
     for (const other of view.tasks.by('node', nodeId).filter(stays)) nodes.setTask(other)
     const state = nodes.get(nodeId)
-    return state !== undefined && failingFilter(state, requirements) === undefined
+    return state !== undefined && findFailingFilter(state, requirements) === undefined
   }
 }
 

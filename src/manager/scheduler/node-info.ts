@@ -47,7 +47,7 @@ export function computeLoad(task: Task, nodeId: string, generics: readonly Gener
 }
 
 /** Whether a task's load on its node is unchanged. Ignores CPU and memory reservations, because they never change. */
-export function sameLoad(a: Load, b: Load): boolean {
+export function isSameLoad(a: Load, b: Load): boolean {
   return (
     a.nodeId === b.nodeId &&
     a.active === b.active &&

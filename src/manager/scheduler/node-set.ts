@@ -3,7 +3,7 @@ import { isOnDataPath } from '../../model/networks/data-path.js'
 import type { Node, Task } from '../../model/objects.js'
 import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { getTaskLoad, computeLoad, NodeInfo, sameLoad, type Load, type Neighbours } from './node-info.js'
+import { getTaskLoad, computeLoad, NodeInfo, isSameLoad, type Load, type Neighbours } from './node-info.js'
 
 const nobody: ReadonlyMap<NodeInfo, number> = new Map()
 
@@ -176,7 +176,7 @@ export class NodeSet implements Neighbours {
   #setLoad(taskId: string, load: Load | undefined): void {
     const old = this.#loads.get(taskId)
     if (old === undefined && load === undefined) return
-    if (old !== undefined && load !== undefined && sameLoad(old, load)) return
+    if (old !== undefined && load !== undefined && isSameLoad(old, load)) return
     if (old !== undefined) {
       this.#uncount(old)
       this.#loads.delete(taskId)

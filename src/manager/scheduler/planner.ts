@@ -17,7 +17,7 @@ import { findTaskSharingResources, listOtherSlotTasks } from '../policy/successo
 import type { ClusterFacts } from './cluster-facts.js'
 import { noSuitableNode, unsuitableNode, describeTask, evaluateNode } from './verdict.js'
 import { Failures } from './failures.js'
-import { failingFilter, filterKey } from './filters/index.js'
+import { findFailingFilter, filterKey } from './filters/index.js'
 import { fitsWithout, findNodeForReplacement } from './fits-instead.js'
 import { claimGenerics } from '../policy/generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
@@ -361,7 +361,7 @@ export class Planner {
     if (state === undefined) return undefined
     // The store does not show the placements that are not committed yet, so check again.
     const generics = this.nodes.without(old.id, () =>
-      failingFilter(state, { ...requirements, mounts: [] }) === undefined
+      findFailingFilter(state, { ...requirements, mounts: [] }) === undefined
         ? claimGenerics(state.freeGenerics, requirements.generics)
         : undefined,
     )
@@ -455,7 +455,7 @@ export class Planner {
     const requirements = getRequirements(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const state = this.nodes.get(nodeId)
-    if (state === undefined || failingFilter(state, requirements) !== undefined) {
+    if (state === undefined || findFailingFilter(state, requirements) !== undefined) {
       const instead = this.#placeInstead({ ...task, nodeId }, requirements)
       if (instead !== undefined) return { ...instead, preassigned: task.nodeId !== undefined }
       const reason = state === undefined ? `node ${nodeId} not found` : unsuitableNode(state, requirements)
@@ -563,7 +563,7 @@ export class Planner {
     if (first !== undefined) this.#newPlan(first, requirements, nowMs).place(free)
     for (const task of tasks) {
       const state = this.nodes.get(task.nodeId ?? '')
-      if (state !== undefined && failingFilter(state, requirements) === undefined)
+      if (state !== undefined && findFailingFilter(state, requirements) === undefined)
         this.nodes.assume(task, state.node.id, claimGenerics(state.freeGenerics, requirements.generics) ?? [])
     }
     return tasks

@@ -191,7 +191,7 @@ class Scheduler implements Loop {
   }
 }
 
-export const schedulerLoop: LoopFactory = (context) => new Scheduler(context)
+export const createSchedulerLoop: LoopFactory = (context) => new Scheduler(context)
 
 /** Writes a decision, unless the task or its node has changed and the decision is out of date. */
 function applyDecision(tx: Tx, decision: Decision): void {

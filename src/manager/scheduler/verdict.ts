@@ -1,6 +1,6 @@
 import { taskNameFor, type Visibility } from '../../model/access/visibility.js'
 import type { View } from '../../store/schema.js'
-import { failingFilters, failingFilter, filters, type Filter } from './filters/index.js'
+import { listFailingFilters, findFailingFilter, filters, type Filter } from './filters/index.js'
 import { volumes } from './filters/load.js'
 import { constraints } from './filters/node.js'
 import { type NodeInfo, type ResourceUse, genericUse } from './node-info.js'
@@ -34,7 +34,7 @@ export function evaluateNode(
   requirements: Requirements,
   nameOf: (taskId: string) => string,
 ): NodeVerdict {
-  const reasons = failingFilters(state, requirements).flatMap((filter) =>
+  const reasons = listFailingFilters(state, requirements).flatMap((filter) =>
     filter.explain(state, requirements, nameOf).map((text) => ({ filter: filter.name, text })),
   )
   return {
@@ -83,7 +83,7 @@ function summarize(rejected: readonly (Filter | undefined)[]): string {
 function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): string {
   if (!volumes.appliesTo(requirements)) return ''
   const reasons = [...nodes]
-    .filter((state) => failingFilter(state, requirements) === volumes)
+    .filter((state) => findFailingFilter(state, requirements) === volumes)
     .flatMap(({ node }) => requirements.volumes.explain(requirements.mounts, node))
   const distinct = [...new Set(reasons)].sort().slice(0, maxVolumeReasons)
   return distinct.length === 0 ? '' : `: ${distinct.join('; ')}`
@@ -91,7 +91,7 @@ function volumeReasons(nodes: Iterable<NodeInfo>, requirements: Requirements): s
 
 /** `Status.Err` of a task that fits on no node. Each node counts once, under the first filter that it fails. */
 export function noSuitableNode(nodes: readonly NodeInfo[], requirements: Requirements): string {
-  const rejected = nodes.map((state) => failingFilter(state, requirements))
+  const rejected = nodes.map((state) => findFailingFilter(state, requirements))
   const why = summarize(rejected)
   const pins = rejected.includes(constraints) ? requirements.pins.join('; ') : ''
   return `no suitable node${why && ` (${why})`}${pins && `: ${pins}`}${volumeReasons(nodes, requirements)}`
@@ -99,5 +99,5 @@ export function noSuitableNode(nodes: readonly NodeInfo[], requirements: Require
 
 /** `Status.Err` of a task that does not fit on the node that it must have. */
 export function unsuitableNode(state: NodeInfo, requirements: Requirements): string {
-  return summarize([failingFilter(state, requirements)]) + volumeReasons([state], requirements)
+  return summarize([findFailingFilter(state, requirements)]) + volumeReasons([state], requirements)
 }

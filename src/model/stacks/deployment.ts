@@ -100,7 +100,7 @@ export interface Attempt {
   readonly lastGood?: number
   /** Set if it returns the stack to an earlier deployment. */
   readonly isRollback?: true
-  /** Set if a deployer has begun it. The writes that follow from it must then pass `obstacleToDeployer`. */
+  /** Set if a deployer has begun it. The writes that follow from it must then pass `findObstacleToDeployer`. */
   readonly byDeployer?: true
   /** Set if its failure keeps the waiting services from starting, even once their dependencies are met. */
   readonly isHalted?: true

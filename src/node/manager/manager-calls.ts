@@ -1,6 +1,6 @@
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
+import { buildTaskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
 import { noLeaderError, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
@@ -92,7 +92,7 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
     onLeader(attach, async (request, { attachments, view }, caller) => {
       const { nodeId } = requireNode(caller)
       const task = await attachments.attach({ ...request, nodeId })
-      return taskAssignment(view, task)
+      return buildTaskAssignment(view, task)
     }),
     onLeader(rename, async ({ id, containerId, names }, { attachments }, caller) => {
       await attachments.rename(requireNode(caller).nodeId, id, containerId, names)
@@ -104,7 +104,7 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
     }),
     onLeader(list, ({ containerId }, { attachments, view }, caller) => {
       const tasks = attachments.list(requireNode(caller).nodeId, containerId)
-      return tasks.map((task) => taskAssignment(view, task))
+      return tasks.map((task) => buildTaskAssignment(view, task))
     }),
   ]
 }

@@ -2,9 +2,9 @@ import { tryOr } from '../../env/expected-errors.js'
 import { findStack } from '../../manager/control/lookup.js'
 import {
   isSettled,
-  serviceState,
+  computeServiceState,
   serviceStateNames,
-  shownState,
+  getDisplayedState,
   unknownState,
 } from '../../manager/orchestrator/status/service-state.js'
 import { listDeployments, isAttempted } from '../../manager/policy/deployments.js'
@@ -56,7 +56,10 @@ export function summariseStack({ view, clock }: TimedView, stackName: string) {
   const services = findStack(view, stackName)
   // An error in one service must not end every client's watch. The status reports that error.
   const states = services.map((service) =>
-    tryOr(unknownState.state, () => shownState(service, serviceState(view, service, clock.nowMs())).state),
+    tryOr(
+      unknownState.state,
+      () => getDisplayedState(service, computeServiceState(view, service, clock.nowMs())).state,
+    ),
   )
   const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
   const isStopped = states.every((state) => state === 'stopped')

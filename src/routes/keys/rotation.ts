@@ -1,5 +1,5 @@
 import { isDue } from '../../manager/control/keys.js'
-import { listStoredKeys, nextStep, type KeySource } from '../../manager/keys/inventory.js'
+import { listStoredKeys, planNextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
 import { listNodesWithState } from '../../manager/keys/own-keys.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
@@ -42,7 +42,7 @@ export function keyList(manager: KeySource, nowMs: number): KeyList {
   const { view } = manager
   const keys = listStoredKeys(manager, nowMs)
   const { keyRotation } = existingCluster(view)
-  const { step, waitsFor = [] } = nextStep(view, keys) ?? {}
+  const { step, waitsFor = [] } = planNextStep(view, keys) ?? {}
   return {
     keys: keys.map(({ kind, names, refusals, remedies, ...key }) => ({
       kind,

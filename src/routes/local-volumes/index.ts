@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
-import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
+import { findMove, requireOnlyCopy } from '../../manager/control/volume-moves.js'
 import { formatSecond, toMarker } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import {
@@ -22,7 +22,7 @@ import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { listCopies, isMissing } from '../../manager/data/copies.js'
 import { listAnonymousTargets } from '../../manager/data/anonymous.js'
-import { declaringSpec } from '../../manager/data/mounts.js'
+import { findDeclaringSpec } from '../../manager/data/mounts.js'
 import { isLeased, restoreWarnings, listSourceCopies } from '../../manager/data/leases.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
@@ -144,7 +144,7 @@ async function findUnrecorded(access: RequestAccess, view: View, name: string): 
   if (!volumeNamePattern.test(name) || listCopies(view, parseVolumeName(name)).length > 0) return undefined
   const { volumes } = await listVolumes(access, view, { skipSizes: true, names: [name] })
   const copies = volumes.filter((volume) => volume.name === name)
-  return onlyCopy(name, copies).nodeId
+  return requireOnlyCopy(name, copies).nodeId
 }
 
 export function describeMove(view: View, ref: string): VolumeMoveResponse {
@@ -192,7 +192,7 @@ function listWaitingReplicas(
 function warnOfAnonymousVolumes(view: View, tasks: readonly Task[]): string[] {
   const warnings = new Set<string>()
   for (const task of tasks) {
-    for (const target of listAnonymousTargets(declaringSpec(view, task), [task]))
+    for (const target of listAnonymousTargets(findDeclaringSpec(view, task), [task]))
       warnings.add(`${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`)
   }
   return [...warnings]

@@ -12,7 +12,7 @@ import {
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
-import { listBackups, findCopy, isUnknown, tasksUsing } from '../../manager/data/copies.js'
+import { listBackups, findCopy, isUnknown, listTasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import { findActiveMove } from '../../manager/data/moves.js'
 import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
@@ -117,7 +117,7 @@ async function askNode(access: RequestAccess, node: Node, request: ArgsOf<'list'
 
 function describeUse(view: View, volume: VolumeName, nodeId: string) {
   const copy = findCopy(view, volume, nodeId)
-  const running = tasksUsing(view, volume, nodeId).map((task) =>
+  const running = listTasksUsing(view, volume, nodeId).map((task) =>
     task.slot === 0 ? task.serviceAnnotations.name : replicaName(task),
   )
   const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()

@@ -3,11 +3,11 @@ import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
-import { restartedWith } from '../../manager/control/services/operate.js'
+import { listRestartedServices } from '../../manager/control/services/operate.js'
 import { hasAutoRollback, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
 import { listIncidents } from '../../manager/deployments/incidents.js'
 import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js'
-import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
+import { buildEndpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
 import {
@@ -142,7 +142,7 @@ export function readService(
 /** Reads a service together with the dependents that its restart affects. @throws {SwarmError} NotFound. */
 export function readRestart(env: Env, manager: CallerManager, ref: string): ProgressReport {
   const service = findService(manager.view, ref)
-  const others = restartedWith(manager.view, [service]).filter(({ id }) => id !== service.id)
+  const others = listRestartedServices(manager.view, [service]).filter(({ id }) => id !== service.id)
   return describeReplicaProgress(env, manager, service.id, [service, ...others])
 }
 
@@ -173,7 +173,7 @@ export async function untilRouted(
   if (report === undefined || (report.outcome !== 'converged' && reached === 'started')) return
   const isRouted = (task: Task) =>
     task.endpoint?.ports.some(isIngress) === true &&
-    task.networks.some((network) => endpointRow(task, network, view.nodes.get(task.nodeId))?.serving)
+    task.networks.some((network) => buildEndpointRow(task, network, view.nodes.get(task.nodeId))?.serving)
   const taskIds = report.services
     .flatMap(({ serviceId }) => view.tasks.by('service', serviceId).filter(isRouted))
     .map(({ id }) => id)

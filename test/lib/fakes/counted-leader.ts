@@ -1,6 +1,6 @@
 import { epoch } from '../../../src/model/cluster/data-format.js'
 import { Reporter } from '../../../src/worker/agent/reporter.js'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { createControl, type Control } from '../../../src/manager/control/index.js'
 import { Sealer, type SqlOp } from '../../../src/env/db/index.js'
 import { Dispatcher } from '../../../src/manager/dispatcher/index.js'
@@ -8,7 +8,7 @@ import type { Env } from '../../../src/env/env.js'
 import { EventLog } from '../../../src/manager/events/event-log.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { rebalancerLoop, schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createRebalancerLoop, createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { ObjectPersistence } from '../../../src/store/persistence.js'
 import { Store } from '../../../src/store/store.js'
@@ -62,7 +62,7 @@ export class CountedLeader {
     const events = new EventLog(env, db, sealer)
     this.store.watch((commit) => events.onCommit(commit))
     this.#persistence = new ObjectPersistence(env, db, sealer, this.store, () => undefined, events)
-    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, rebalancerLoop]
+    const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop, createRebalancerLoop]
     this.#loops = new LoopRunner(env, this.store, loops)
     this.#dispatcher = new Dispatcher(env, this.store, { managerId: 'leader' })
     JSON.stringify = new Proxy(JSON.stringify, {

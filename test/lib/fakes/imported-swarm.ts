@@ -4,9 +4,9 @@ import { findIdleData } from '../../../src/migrate/plan/idle-data.js'
 import { importObjects, type DockerSwarm } from '../../../src/migrate/plan/objects.js'
 import type { Inventory } from '../../../src/migrate/protocol.js'
 import { isRunning } from '../../../src/migrate/swarm-objects.js'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { parseTime } from '../../../src/model/text/time.js'
@@ -47,7 +47,7 @@ export async function takeOver(swarm: DockerSwarm): Promise<View> {
     objects: importObjects(swarm, env.nowMs()),
     idle: findIdleData(swarm.objects, swarm.inventories),
   })
-  const loops = new LoopRunner(env, store, [...orchestratorLoops, allocatorLoop, schedulerLoop])
+  const loops = new LoopRunner(env, store, [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop])
   loops.start()
   await runFor(env, 60_000)
   await store.update((tx) => {

@@ -1,7 +1,7 @@
 // For each loop: a function that works on one object, and a scene that gives the loop such work.
 import assert from 'node:assert/strict'
 import type { Env } from '../../../src/env/env.js'
-import { unconvergedNodes } from '../../../src/manager/ca/root-rotation.js'
+import { listUnconvergedNodes } from '../../../src/manager/ca/root-rotation.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { runsAsDesired } from '../../../src/model/tasks/task-predicates.js'
@@ -338,7 +338,8 @@ const clusterVolume: Scene = {
 const rotated: Scene = {
   names: ({ cluster }) => cluster.machines.map(({ name }) => name),
   begin: async (stage, name) => name === 'host1' && stage.operator.rotateRoot(),
-  isDone: (stage, name) => !unconvergedNodes(stage.manager.view).some((node) => node === stage.node(name)),
+  isDone: (stage, name) =>
+    !listUnconvergedNodes(stage.manager.view).some((node) => node === stage.node(name)),
 }
 const demoted: Scene = {
   names: ({ cluster }) =>
@@ -415,11 +416,15 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'kept volumes', at: 'manager/data/kept-volume-loop record(id)', scene: scaledAway },
   { loop: 'old data', at: 'manager/data/mark-loop markCopy(id)', scene: moved },
   { loop: 'volume mover', at: 'manager/transfer/volumes/mover runStep(id)', scene: moved },
-  { loop: 'dispatcher', at: 'manager/dispatcher/assignment-set taskAssignment(task)', scene: plain },
+  { loop: 'dispatcher', at: 'manager/dispatcher/assignment-set buildTaskAssignment(task)', scene: plain },
   { loop: 'dispatcher', at: 'manager/dispatcher/dispatcher #noteStatus(taskId)', scene: plain },
-  { loop: 'dispatcher', at: 'manager/dispatcher/networks/rows endpointRow(arguments[0])', scene: published },
+  {
+    loop: 'dispatcher',
+    at: 'manager/dispatcher/networks/rows buildEndpointRow(arguments[0])',
+    scene: published,
+  },
   { loop: 'deployments', at: 'manager/deployments/verdict judgeDeployment(deployment)', scene: judged },
-  { loop: 'status', at: 'manager/problems/services serviceProblems(service)', scene: plain },
+  { loop: 'status', at: 'manager/problems/services findServiceProblems(service)', scene: plain },
   { loop: 'agent', at: 'worker/agent/worker createDataChecker(task)', scene: global },
   { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
@@ -432,7 +437,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'leases', at: 'features/backups/manager/leases countDown(id)', scene: leaseExpired },
   { loop: 'restores', at: 'features/backups/manager/restore-loop recover(restore)', scene: restored },
   { loop: 'cluster volumes', at: 'features/csi/manager/csi-loop nextStep(volume)', scene: clusterVolume },
-  { loop: 'local images', at: 'manager/policy/local-images awaitedImage(arguments[1])', scene: built },
+  { loop: 'local images', at: 'manager/policy/local-images findAwaitedImage(arguments[1])', scene: built },
   { loop: 'certificates', at: 'features/https/manager/certificate-loop visit(host)', scene: certified },
   { loop: 'outages', at: 'features/https/manager/outage-loop track(service)', scene: site },
   { loop: 'canaries', at: 'features/https/manager/canary-loop trialFacts(service)', scene: updated(site) },

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { createControl, type Control } from '../../../src/manager/control/index.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { idleDataLoop } from '../../../src/manager/data/idle-loop.js'
-import { dataLocateLoop } from '../../../src/manager/data/locate-loop.js'
-import { dataMarkLoop } from '../../../src/manager/data/mark-loop.js'
-import { dataReleaseLoop } from '../../../src/manager/data/release-loop.js'
-import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
+import { createIdleDataLoop } from '../../../src/manager/data/idle-loop.js'
+import { createDataLocateLoop } from '../../../src/manager/data/locate-loop.js'
+import { createDataMarkLoop } from '../../../src/manager/data/mark-loop.js'
+import { createDataReleaseLoop } from '../../../src/manager/data/release-loop.js'
+import { createDataSearchLoop } from '../../../src/manager/data/search-loop.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { DataFacts } from '../../../src/model/volumes/data-check.js'
 import type { Mount, ServiceSpec, TaskSpec, WithName } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
@@ -47,17 +47,23 @@ export class World extends Harness {
       if (status.state !== 'ready' || world.muteNodes.has(id)) return undefined
       return names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? missing)
     }
-    const mark = dataMarkLoop(async ({ id }, { source }, oldSinceMs) => {
+    const mark = createDataMarkLoop(async ({ id }, { source }, oldSinceMs) => {
       const facts = world.disks.get(`${id} ${source}`)
       if (facts?.marker)
         world.disks.set(`${id} ${source}`, { ...facts, marker: { ...facts.marker, oldSinceMs } })
     })
     // This loop asks only about volumes that tasks have written.
-    const release = dataReleaseLoop(async ({ id }, names) =>
+    const release = createDataReleaseLoop(async ({ id }, names) =>
       names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? { isLocal: true, exists: true }),
     )
-    const dataLoops = [dataSearchLoop(inspect), dataLocateLoop(inspect), idleDataLoop(inspect), release, mark]
-    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, ...dataLoops]
+    const dataLoops = [
+      createDataSearchLoop(inspect),
+      createDataLocateLoop(inspect),
+      createIdleDataLoop(inspect),
+      release,
+      mark,
+    ]
+    const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop, ...dataLoops]
     const world: World = new World({ seed, placement: false, loops })
     await world.cluster()
     for (const id of await world.addNodes(3))

@@ -4,9 +4,9 @@ import type { Service } from '../../../src/model/objects.js'
 import { isJob } from '../../../src/model/services/service-mode.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { isTaskDirty } from '../../../src/manager/orchestrator/index.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { Harness, ms, replicated, withImage } from './harness.js'
 
 const jobImages = ['job:1', 'job:2', 'job:3']
@@ -19,7 +19,9 @@ class History {
   #names = 0
 
   constructor(seed: number, realLoops: boolean) {
-    const loops = realLoops ? [...orchestratorLoops, allocatorLoop, schedulerLoop] : orchestratorLoops
+    const loops = realLoops
+      ? [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
+      : orchestratorLoops
     this.h = new Harness({ seed, commitMs: 1 + (seed % 5), loops, placement: !realLoops })
     const { behaviours } = this.h
     behaviours.set('app:1', {})

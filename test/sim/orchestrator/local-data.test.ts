@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { VolumeLock } from '../../../src/model/volumes/lock.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
@@ -93,7 +93,7 @@ for (const how of ['removed', 'scaled to 0'])
     const { world, db, dataNode } = await database()
     await world.settled(world.setNodeState(dataNode, 'down'))
     // The scheduler may learn of the change before the orchestrator has ended the task.
-    world.loops = [schedulerLoop]
+    world.loops = [createSchedulerLoop]
     await world.changeLeader()
     if (how === 'removed') await world.removeService(db)
     else await world.updateService(db, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))

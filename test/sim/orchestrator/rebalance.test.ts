@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { Mount, ServiceSpec } from '../../../src/model/spec/index.js'
@@ -8,10 +8,10 @@ import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
 import {
   MovePlanner,
-  nodesAsTheyWillBe,
+  forecastNodes,
   findRebalanceObstacle,
-  rebalancerLoop,
-  schedulerLoop,
+  createRebalancerLoop,
+  createSchedulerLoop,
 } from '../../../src/manager/scheduler/index.js'
 import { seeds } from '../seeds.js'
 import { searchOfEmptyNodes } from '../../lib/fakes/empty-nodes.js'
@@ -29,7 +29,13 @@ class World extends Harness {
     super({
       seed,
       placement: false,
-      loops: [...orchestratorLoops, allocatorLoop, schedulerLoop, rebalancerLoop, searchOfEmptyNodes],
+      loops: [
+        ...orchestratorLoops,
+        createAllocatorLoop,
+        createSchedulerLoop,
+        createRebalancerLoop,
+        searchOfEmptyNodes,
+      ],
     })
     this.noteMoves()
   }
@@ -319,7 +325,7 @@ for (const seed of seeds(5, 300)) {
     await w.run(1_500_000)
     const { view } = w.store
     const facts = new ClusterFacts(timed(view))
-    const set = await nodesAsTheyWillBe(w.env, view, new AbortController().signal)
+    const set = await forecastNodes(w.env, view, new AbortController().signal)
     for (const id of services) {
       const service = w.service(id)
       const obstacle = findRebalanceObstacle(service, w.tasks(id), facts)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { createControl } from '../../../src/manager/control/index.js'
-import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
+import { createDataSearchLoop } from '../../../src/manager/data/search-loop.js'
 import type { LoopFactory } from '../../../src/manager/loop/loop.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { dependencyLoop } from '../../../src/manager/orchestrator/dependencies/dependency-loop.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createDependencyLoop } from '../../../src/manager/orchestrator/dependencies/dependency-loop.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { changeService } from '../../../src/manager/control/services/update.js'
@@ -34,9 +34,9 @@ export const imageOf = ({ spec }: Task): string => spec.ContainerSpec?.Image ?? 
 /** Returns a harness with the real scheduler and the bad images. The test itself decides about `waitsFor`. */
 export function releaseHarness(seed: number, more: readonly LoopFactory[] = []): Harness {
   const loops = [
-    ...orchestratorLoops.filter((loop) => loop !== dependencyLoop),
-    allocatorLoop,
-    schedulerLoop,
+    ...orchestratorLoops.filter((loop) => loop !== createDependencyLoop),
+    createAllocatorLoop,
+    createSchedulerLoop,
     ...more,
   ]
   const h = new Harness({ seed, commitMs: 1 + (seed % 4), loops, placement: false })
@@ -107,7 +107,7 @@ export async function runReleases(
   kinds = Object.keys(badImages),
 ): Promise<void> {
   const oracle = new SlotOracle()
-  const search = dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
+  const search = createDataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
   const h = releaseHarness(seed, [oracle.loop, search, ...planted])
   const pick: Choose = (items) => items[h.env.randomInt(items.length)] ?? assert.fail('no items')
   const historyLimit = pick([0, 1, 5, 5, 5])

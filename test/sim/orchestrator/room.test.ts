@@ -1,16 +1,18 @@
 // Services that are created together, on two nodes with 8 GiB each. They all fit only if `free` leaves the right node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
-import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createDataSearchLoop } from '../../../src/manager/data/search-loop.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import type { ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 import { Harness, replicated } from './harness.js'
 
 const gib = 2 ** 30
-const noVolumes = dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, noVolumes]
+const noVolumes = createDataSearchLoop(async (_, names) =>
+  names.map(() => ({ isLocal: true, exists: false })),
+)
+const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop, noVolumes]
 
 const reserving = (size: number, more: TaskSpec = {}): ServiceSpec => ({
   TaskTemplate: {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { Harness, replicated, withImage } from './harness.js'
 
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
 
 for (const Order of ['stop-first', 'start-first']) {
   for (const [unit, Preferences] of [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lastWorkingDeployment, stackHistory } from '../../../src/manager/control/stack-history.js'
+import { findLastWorkingDeployment, stackHistory } from '../../../src/manager/control/stack-history.js'
 import type { Argv } from '../../../src/model/text/shell.js'
 import { simulateHistory } from '../cluster/simulation.js'
 import { firstSeed } from '../seeds.js'
@@ -88,7 +88,7 @@ async function follow(shop: Shop, command: Argv): Promise<void> {
   shop.dataVersion = 0
   if (line.startsWith('docker service rollback ')) await shop.update(last, {}, 'previous')
   else if (line === 'skep rollback shop') {
-    const rollbackTo = lastWorkingDeployment(view, 'shop')
+    const rollbackTo = findLastWorkingDeployment(view, 'shop')
     const { networks, services, dependencies } =
       stackHistory(view, 'shop').find(({ number }) => number === rollbackTo) ?? assert.fail(line)
     const stack = { networks, services, dependencies, configs: [], secrets: [] }

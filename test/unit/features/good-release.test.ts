@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../src/features/https/manager/index.js'
 import { collectSites } from '../../../src/features/https/manager/proxy-state.js'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import type { PortConfig, ServiceSpec } from '../../../src/model/spec/index.js'
@@ -25,7 +25,7 @@ async function released(before: ServiceSpec, after: ServiceSpec) {
   const { view } = f.store
   const index = new NetworkIndex(view, 0)
   f.store.watch((commit) => void index.onCommit(commit))
-  new LoopRunner(f.env, f.store, [allocatorLoop]).start()
+  new LoopRunner(f.env, f.store, [createAllocatorLoop]).start()
   const write = async (change: (tx: Tx) => unknown) => {
     await f.write(change)
     for (let turn = 0; turn < 10; turn++) await f.env.advanceAsync(0).then(settle)

@@ -3,10 +3,10 @@ import { test, type TestContext } from 'node:test'
 import { thumbprintOf } from '../../../src/features/https/manager/acme.js'
 import { createRootCa } from '../../../src/ca/index.js'
 import { restrictedView } from '../../../src/manager/access/restricted-view.js'
-import { rootRotationLoop } from '../../../src/manager/ca/root-rotation.js'
+import { createRootRotationLoop } from '../../../src/manager/ca/root-rotation.js'
 import { createCertificateLoop } from '../../../src/features/https/manager/certificate-loop.js'
 import { createRetirementLoop } from '../../../src/features/https/manager/retirement-loop.js'
-import { listStoredKeys, nextStep } from '../../../src/manager/keys/inventory.js'
+import { listStoredKeys, planNextStep } from '../../../src/manager/keys/inventory.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { repositoryAccess, withNewKey } from '../../../src/model/backups/backups.js'
 import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
@@ -36,7 +36,7 @@ async function leader(t: TestContext) {
   const loops = new LoopRunner(env, store, [
     createCertificateLoop(acme),
     createRetirementLoop(acme),
-    rootRotationLoop,
+    createRootRotationLoop,
   ])
   loops.start()
   t.after(() => loops.stop())
@@ -50,7 +50,7 @@ async function leader(t: TestContext) {
     loops,
     run,
     cluster,
-    waits: () => nextStep(store.view, keys())?.waitsFor,
+    waits: () => planNextStep(store.view, keys())?.waitsFor,
     remedies: () =>
       keys()
         .flatMap(({ refusals, remedies }) => [...refusals, ...remedies.map(({ text }) => text)])

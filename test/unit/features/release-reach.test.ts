@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../src/features/https/manager/index.js'
 import { collectSites } from '../../../src/features/https/manager/proxy-state.js'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { newTask } from '../../../src/manager/orchestrator/task.js'
@@ -29,7 +29,7 @@ async function aService(first: ServiceSpec) {
   const { view } = f.store
   const index = new NetworkIndex(view, 0)
   f.store.watch((commit) => void index.onCommit(commit))
-  new LoopRunner(f.env, f.store, [allocatorLoop]).start()
+  new LoopRunner(f.env, f.store, [createAllocatorLoop]).start()
   async function settled(write: Promise<unknown>): Promise<void> {
     await write
     for (let turn = 0; turn < 10; turn++) await f.env.advanceAsync(0).then(settle)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createControl } from '../../../src/manager/control/index.js'
-import { acknowledgementLoop } from '../../../src/manager/problems/acknowledgement-loop.js'
+import { createAcknowledgementLoop } from '../../../src/manager/problems/acknowledgement-loop.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import type { LocalVolume, Node, PortFault, Task, VolumeMove } from '../../../src/model/objects.js'
@@ -345,7 +345,7 @@ test('a move is a problem while it is stuck, and after it has failed until the n
 async function runningSwarm() {
   const h = new Harness()
   const midnightMs = h.env.nowMs()
-  h.loops = [...h.loops, acknowledgementLoop({ parts: [], managerStatus: noManagers })]
+  h.loops = [...h.loops, createAcknowledgementLoop({ parts: [], managerStatus: noManagers })]
   await h.changeLeader()
   await h.cluster()
   const nodes = await h.addNodes(2)

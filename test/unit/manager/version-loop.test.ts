@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { versionLoop } from '../../../src/manager/version-loop.js'
+import { createVersionLoop } from '../../../src/manager/version-loop.js'
 import {
   clusterVersion,
   latestClusterVersion,
@@ -23,7 +23,7 @@ test('the version waits for managers that are down or being promoted, but not fo
   await f.addNode('promoted', { spec: { Role: 'manager' }, build: old })
   await f.addNode('witness', { role: 'manager', witness: true, build: old })
   await f.addNode('worker', { build: old })
-  new LoopRunner(f.env, f.store, [versionLoop]).start()
+  new LoopRunner(f.env, f.store, [createVersionLoop]).start()
   const versionAfter = async (write: Parameters<Fixture['write']>[0]) => {
     await f.write(write)
     await f.env.advanceAsync(1000)

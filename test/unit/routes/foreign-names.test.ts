@@ -1,12 +1,12 @@
 // The texts for a deployer of `shop` name nothing of the stack `zebra`. Those for an administrator do.
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
-import { dataSearchLoop } from '../../../src/manager/data/search-loop.js'
+import { createAllocatorLoop } from '../../../src/manager/allocator/allocator.js'
+import { createDataSearchLoop } from '../../../src/manager/data/search-loop.js'
 import { waitText } from '../../../src/manager/data/waits.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { getStackVisibility } from '../../../src/model/access/visibility.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { aNode, newObject } from '../../lib/fakes/builders.js'
@@ -27,8 +27,13 @@ async function twoStacks(t: TestContext) {
     tx.create('stacks', { id: 'shop', grants: ['port=443'], images: [] })
     tx.create('nodes', newObject(aNode({ id: 'one' })))
   })
-  const search = dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
-  const loops = new LoopRunner(env, store, [...orchestratorLoops, search, allocatorLoop, schedulerLoop])
+  const search = createDataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
+  const loops = new LoopRunner(env, store, [
+    ...orchestratorLoops,
+    search,
+    createAllocatorLoop,
+    createSchedulerLoop,
+  ])
   loops.start()
   t.after(() => loops.stop())
 

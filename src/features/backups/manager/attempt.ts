@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
-import { tasksUsing } from '../../../manager/data/copies.js'
+import { listTasksUsing } from '../../../manager/data/copies.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
-import { imagesToSave } from '../../../manager/policy/local-images.js'
+import { listImagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
 import { existingCluster } from '../../../model/cluster/cluster-of.js'
@@ -125,16 +125,16 @@ export class BackupAttempt {
     const { view } = this.#context.store
     if (awaitsBackupKey(view))
       throw new Error("the old backup key would reveal the swarm's new keys: finish 'skep keys rotate'")
-    const missing = () => imagesToSave(view).filter(({ storedOn }) => !storedOn.includes(this.#nodeId))
+    const missing = () => listImagesToSave(view).filter(({ storedOn }) => !storedOn.includes(this.#nodeId))
     const args = { ...this.#task, swarmId: existingCluster(view).id, key: this.#target.key }
     for (let copies = 1; ; copies++) {
       await this.#waitAWhile(() => missing().every(({ storedOn }) => storedOn.length === 0))
-      const [known, [absent]] = [imagesToSave(view).map(({ id }) => id), missing()]
+      const [known, [absent]] = [listImagesToSave(view).map(({ id }) => id), missing()]
       const draft = await this.#copy('copying', this.#signal, (options) =>
         this.#callee.call(backupCalls.saveSwarm, args, options),
       )
       // After a deployment during the copy, the saved state may name an image that the snapshot lacks.
-      const newer = imagesToSave(view).find(({ id }) => !known.includes(id))
+      const newer = listImagesToSave(view).find(({ id }) => !known.includes(id))
       if (newer !== undefined && copies < maxSwarmCopies) continue
       const lacking = absent ?? newer
       return {
@@ -282,7 +282,7 @@ export class BackupAttempt {
   }
 
   #listUsingTasks(copies: readonly LocalVolume[]): readonly Task[] {
-    return copies.flatMap((copy) => tasksUsing(this.#context.store.view, copy, copy.nodeId))
+    return copies.flatMap((copy) => listTasksUsing(this.#context.store.view, copy, copy.nodeId))
   }
 
   #waitForReplica(plan: DataPlan): Promise<void> {

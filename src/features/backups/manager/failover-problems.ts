@@ -1,5 +1,5 @@
 import { findCopy } from '../../../manager/data/copies.js'
-import { hasReturned, oldWriterText, listSourceCopies } from '../../../manager/data/leases.js'
+import { hasReturned, formatOldWriter, listSourceCopies } from '../../../manager/data/leases.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
@@ -57,7 +57,7 @@ function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
           `the restore of ${replica} waits until ${formatSecond(endsAtMs)}, when ${from.hostname} must have stopped its tasks`,
         ]
       : []),
-    ...(recovery && outage?.mayStillWrite && isStillDown ? [oldWriterText(move)] : []),
+    ...(recovery && outage?.mayStillWrite && isStillDown ? [formatOldWriter(move)] : []),
     ...(recovery?.awaited ? [`the restore of ${replica} still waits for ${recovery.awaited}`] : []),
   ].map((text) => ({ text, services: [parseServiceName(replica)] }))
 }

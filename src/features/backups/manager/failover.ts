@@ -1,6 +1,6 @@
 import { skipFailing } from '../../../env/error-boundary.js'
 import { ownValue } from '../../../env/own.js'
-import { hostnameOfCopy, serviceOfReplica } from '../../../manager/data/copies.js'
+import { getCopyHostname, findReplicaService } from '../../../manager/data/copies.js'
 import { mayMount } from '../../../manager/data/mounts.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
 import { overlaps, parseSlot } from '../../../model/volumes/local-volumes.js'
@@ -45,13 +45,13 @@ function toFailoverPlan(view: View, plan: BackupPlan): FailoverPlan | undefined 
   if (copy === undefined) return undefined
 
   // The data of a replica stays after its service is scaled down, but nothing needs it.
-  const replicas = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated?.Replicas ?? Infinity
+  const replicas = findReplicaService(view, plan.id)?.spec.Mode?.Replicated?.Replicas ?? Infinity
   if ((parseSlot(plan.id) ?? 0) > replicas) return undefined
   return {
     ...plan,
     delayMs: plan.rules.failoverMs,
     nodeId: copy.nodeId,
-    hostname: hostnameOfCopy(view, copy),
+    hostname: getCopyHostname(view, copy),
   }
 }
 
@@ -66,7 +66,7 @@ function sharedDataObstacle(view: View, { copies, nodeId }: FailoverPlan): strin
     .filter(isShared)
     .flatMap(({ users }) => users)
   for (const replica of replicas) {
-    if (serviceOfReplica(view, replica) === undefined) continue
+    if (findReplicaService(view, replica) === undefined) continue
     const mounted = view.localVolumes.by('replica', replica).filter((copy) => mayMount(view, replica, copy))
     // That service may belong to another stack, so the text names neither it nor its data.
     if (!mounted.every(isRestored))

@@ -1,6 +1,6 @@
 // The leader grants the leases of `skep.failover`, and records when they have expired.
 import { isDeepStrictEqual } from 'node:util'
-import { serviceOfReplica, tasksUsing } from '../../../manager/data/copies.js'
+import { findReplicaService, listTasksUsing } from '../../../manager/data/copies.js'
 import { isDownOrRemoved, isLeased } from '../../../manager/data/leases.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
@@ -27,7 +27,7 @@ export function wantedLeases(
     if (lease === undefined || lease.hasExpired) continue
     // Data that leaves its node keeps its lease until the old tasks have stopped.
     const isLeaving = users.length === 0 || findActiveMove(view, source) !== undefined
-    if (isLeaving && tasksUsing(view, copy, nodeId).length > 0)
+    if (isLeaving && listTasksUsing(view, copy, nodeId).length > 0)
       wanted.set(id, { delayMs: lease.delayMs, holders: lease.holders })
   }
   const ready = plans.filter((plan) => explainWhyNoFailover(view, plan, nowMs) === undefined)
@@ -124,6 +124,6 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
  * way.
  */
 function isWaived(view: View, { holders }: DataLease): boolean {
-  const services = holders.flatMap((replica) => serviceOfReplica(view, replica) ?? [])
+  const services = holders.flatMap((replica) => findReplicaService(view, replica) ?? [])
   return services.length > 0 && services.every(({ spec }) => spec.Labels?.['skep.failover'] === undefined)
 }

@@ -6,9 +6,9 @@ import {
   findCopy,
   findReplicaCopy,
   isRestorable,
-  serviceOfReplica,
+  findReplicaService,
 } from '../../../manager/data/copies.js'
-import { getReplicaVersion, declaringSpec } from '../../../manager/data/mounts.js'
+import { getReplicaVersion, findDeclaringSpec } from '../../../manager/data/mounts.js'
 import {
   parseBackupRules,
   isLeftOut,
@@ -101,7 +101,7 @@ function firstReplicas({ users }: LocalVolume): readonly string[] {
 export function replicaData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
     firstReplicas(copy).flatMap((replica) => {
-      const service = serviceOfReplica(view, replica)
+      const service = findReplicaService(view, replica)
       return service !== undefined &&
         tryKey(replica, () => findMount(view, service, replica, copy)) !== undefined
         ? { replica, service, copy }
@@ -141,7 +141,7 @@ export function findCopiesToLock(
 ): readonly LocalVolume[] {
   const isSubdirectory = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
   for (const task of view.tasks.by('node', nodeId).filter(mayRun)) {
-    const { Labels = {} } = declaringSpec(view, task)
+    const { Labels = {} } = findDeclaringSpec(view, task)
     const mount = listTaskMounts(task)
       .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
       .find((mount) => isSubdirectory(mount) && findCopy(view, mount, nodeId) === undefined)
@@ -266,7 +266,7 @@ export function requireTarget(view: View): BackupTarget {
 /** Lists the jobs that may have saved a copy. Labels do not count, because a restored swarm may have older ones. */
 export function listPossibleJobs(view: View, copy: LocalVolume): readonly JobName[] {
   return firstReplicas(copy).flatMap((id) => {
-    const service = serviceOfReplica(view, id)
+    const service = findReplicaService(view, id)
     return (
       view.backups.get(id) ??
       (service ? { id, repository: getRepository(parseServiceName(id), getStackName(service)) } : [])

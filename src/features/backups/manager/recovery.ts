@@ -1,7 +1,7 @@
 // Decides which services to restart, and which jobs to run again, after a restore. `restore-loop.ts` takes the steps.
-import { isMissing, isRestorable, serviceOfReplica } from '../../../manager/data/copies.js'
+import { isMissing, isRestorable, findReplicaService } from '../../../manager/data/copies.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
-import { serviceState } from '../../../manager/orchestrator/index.js'
+import { computeServiceState } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { mustComplete } from '../../../manager/policy/completion.js'
 import { replicaName } from '../../../model/volumes/local-volumes.js'
@@ -46,7 +46,7 @@ interface Facts extends RestoreRecovery, VolumeRestore {
  */
 export function planNextStep(facts: Facts): NextStep | undefined {
   const { view, replica = '', snapshot, rerunsJobs } = facts
-  const owner = serviceOfReplica(view, replica)
+  const owner = findReplicaService(view, replica)
   if (owner === undefined) return undefined
   const jobs = rerunsJobs ? listJobsUndoneBy(view, replica, snapshot) : []
   const isDue = (service: Service) =>
@@ -114,7 +114,7 @@ function isBusy(task: Task): boolean {
 }
 
 function planWait({ view, nowMs }: Facts, service: Service): NextStep {
-  const { state, reason } = serviceState(view, service, nowMs)
+  const { state, reason } = computeServiceState(view, service, nowMs)
   const active = listLastTasks(view, service).filter(isActiveTask)
   const isStuck = ({ status, restart }: Task) =>
     Boolean(status.err) || (state === 'failing' && restart !== undefined)
@@ -149,7 +149,7 @@ function listSharingServices(view: View, replica: string): readonly Service[] {
     .by('replica', replica)
     .flatMap(({ users }) => users)
     .filter((user) => !view.localVolumes.by('replica', user).some((copy) => isMissing(view, copy)))
-    .flatMap((user) => serviceOfReplica(view, user) ?? [])
+    .flatMap((user) => findReplicaService(view, user) ?? [])
 }
 
 /** Whether a service's data is being restored, or will be in this rebuild. */

@@ -2,8 +2,8 @@
 import type { ControlPart } from '../../../manager/control/context.js'
 import { addService } from '../../../manager/control/services/create.js'
 import { deleteService } from '../../../manager/control/services/remove.js'
-import { serviceOfReplica } from '../../../manager/data/copies.js'
-import { isTaskDirty, serviceState, listSlots } from '../../../manager/orchestrator/index.js'
+import { findReplicaService } from '../../../manager/data/copies.js'
+import { isTaskDirty, computeServiceState, listSlots } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { isAwaited } from '../../../manager/policy/completion.js'
 import { createdClusterMs, type Service, type Task, type VolumeRestore } from '../../../model/objects.js'
@@ -24,7 +24,7 @@ const suffix = 'after-restore'
 
 /** Lists the services of a replica's stack, or only its own if it has none. */
 export function listStackServices(view: View, replica: string): readonly Service[] {
-  const owner = serviceOfReplica(view, replica)
+  const owner = findReplicaService(view, replica)
   if (owner === undefined) return []
   const stack = getStackName(owner)
   return stack ? view.services.by('stack', stack) : [owner]
@@ -62,7 +62,7 @@ export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: nu
   const done = listLastTasks(view, job).filter(
     (task) => hasCompleted(task) && createdClusterMs(task) >= sinceMs,
   )
-  return !job.isStopped && done.length >= serviceState(view, job, nowMs).desired
+  return !job.isStopped && done.length >= computeServiceState(view, job, nowMs).desired
 }
 
 /** Finds the one-off job that `rerun` has created in the place of `job`. */

@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { skipFailing } from '../../../env/error-boundary.js'
 import { newId } from '../../../env/id.js'
 import type { ControlPart } from '../../../manager/control/context.js'
-import { serviceOfReplica } from '../../../manager/data/copies.js'
+import { findReplicaService } from '../../../manager/data/copies.js'
 import { hasReturned, mayRestoreDump, listSourceCopies } from '../../../manager/data/leases.js'
 import { abandonMove } from '../../../manager/data/moves.js'
 import type { Loop, LoopContext } from '../../../manager/loop/loop.js'
@@ -92,7 +92,7 @@ function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
 /** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */
 function presentUser(tx: Tx, { replica = '' }: VolumeRestore): string {
   const users = tx.localVolumes.by('replica', replica).flatMap((copy) => copy.users)
-  return [replica, ...users].find((user) => serviceOfReplica(tx, user)) ?? replica
+  return [replica, ...users].find((user) => findReplicaService(tx, user)) ?? replica
 }
 
 /** Removes the one-off jobs that `rerun` has created, unless another restore in the same stack still needs them. */

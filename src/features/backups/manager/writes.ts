@@ -7,11 +7,11 @@ import {
   listCopies,
   findCopy,
   findReplicaCopy,
-  hostnameOfCopy,
+  getCopyHostname,
   isMissing,
   isRestorable,
-  serviceOfReplica,
-  specOfReplica,
+  findReplicaService,
+  findReplicaSpec,
 } from '../../../manager/data/copies.js'
 import { hasReturned, describeOutage } from '../../../manager/data/leases.js'
 import { findActiveMove, mustNotBeMoving } from '../../../manager/data/moves.js'
@@ -89,7 +89,7 @@ export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): 
   const all = listBackupPlans(tx)
   if (isRebuilding(tx)) throw wrongState(rebuildingText)
   const named = all.filter(({ id, kind }) => {
-    const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
+    const spec = kind === 'data' ? findReplicaService(tx, id)?.spec : undefined
     return (
       name === '' || (spec !== undefined && [parseServiceName(id), getStackName({ spec })].includes(name))
     )
@@ -146,7 +146,7 @@ export function planRestore(
   const replaced = as === '' ? names : []
   const unsaved = replaced
     .map(parseVolumeName)
-    .find((volume) => isLeftOut(serviceOfReplica(view, replica), replica, volume))
+    .find((volume) => isLeftOut(findReplicaService(view, replica), replica, volume))
   if (unsaved !== undefined)
     throw errorWithRemedies(
       'FailedPrecondition',
@@ -182,7 +182,7 @@ export function planRestore(
   }
   return {
     volumes,
-    from: source === undefined ? to : { nodeId: source.nodeId, hostname: hostnameOfCopy(view, source) },
+    from: source === undefined ? to : { nodeId: source.nodeId, hostname: getCopyHostname(view, source) },
     to,
     replace: as === '',
     restore: { snapshot, sources, ...(as === '' && successor) },
@@ -195,7 +195,7 @@ export function planRestore(
  *   volume without them, and the engine would then ignore those of the spec.
  */
 function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
-  const service = serviceOfReplica(view, replica)
+  const service = findReplicaService(view, replica)
   const { Labels = {}, DriverConfig } =
     (service && findMount(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
@@ -241,7 +241,7 @@ function findOtherReplica(
     const sharers = findReplicaCopy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = findCopy(view, volume, node.id)?.users ?? []
     return residents.filter(
-      (other) => !sharers.includes(other) && serviceOfReplica(view, other) !== undefined,
+      (other) => !sharers.includes(other) && findReplicaService(view, other) !== undefined,
     )
   })[0]
 }
@@ -261,7 +261,7 @@ export function listRestoreAttempts(view: View, { nodeId, source }: LocalVolume)
 
 /** Lists the nodes that could take a replica and its data. Some may be reconnecting. */
 export function listFittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
-  const constraints = parseStoredConstraints(specOfReplica(view, replica)?.TaskTemplate?.Placement)
+  const constraints = parseStoredConstraints(findReplicaSpec(view, replica)?.TaskTemplate?.Placement)
   return view.nodes
     .list()
     .filter(

@@ -1,6 +1,6 @@
 import { memoize } from '../../../env/memoize.js'
 import { listSpecsInUse } from '../../../manager/policy/good-release.js'
-import { userName, usersInSecret } from '../../../manager/policy/password-secret.js'
+import { userName, readSecretUsers } from '../../../manager/policy/password-secret.js'
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
 import { createdClusterMs, getHostname, type Node, type Service, type Task } from '../../../model/objects.js'
@@ -61,7 +61,7 @@ function findCommon<T>(
   return { clients, ids }
 }
 
-const readUsers = (view: View, labels: Labels) => usersInSecret(view, getAuthSecret(labels) ?? '')
+const readUsers = (view: View, labels: Labels) => readSecretUsers(view, getAuthSecret(labels) ?? '')
 const readList = (labels: Labels) => allowListIn(labels ?? {}) ?? []
 
 /** Compares users by name, because each new hash has a new salt. They keep their newest passwords. */

@@ -1,8 +1,8 @@
 import { coversHost } from '../../../ca/site-certificate.js'
 import { normaliseNetworkSpec } from '../../../manager/control/network-spec.js'
 import { hasUnfinishedUpdate } from '../../../manager/orchestrator/dirty.js'
-import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { usersInSecret } from '../../../manager/policy/password-secret.js'
+import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
+import { readSecretUsers } from '../../../manager/policy/password-secret.js'
 import { hidden } from '../../../model/access/visibility.js'
 import { defaultSubnetSize } from '../../../model/cluster/cluster-defaults.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
@@ -108,7 +108,7 @@ function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
 
 function checkUsers(view: View, { spec: { Labels } }: Service): void {
   const secret = getAuthSecret(Labels)
-  const users = secret === undefined ? [] : usersInSecret(view, secret)
+  const users = secret === undefined ? [] : readSecretUsers(view, secret)
   if (typeof users === 'string')
     throw badRequest(`${users}. Create one with: htpasswd -nB USER | docker secret create NAME -`)
 }
@@ -116,7 +116,7 @@ function checkUsers(view: View, { spec: { Labels } }: Service): void {
 function checkCertificate(view: View, { spec: { Labels } }: Service): void {
   const secret = getTlsSecret(Labels)
   if (secret === undefined) return
-  const certificate = certificateInSecret(view, secret)
+  const certificate = readSecretCertificate(view, secret)
   if (typeof certificate === 'string')
     throw badRequest(
       `${certificate}. Create one with: cat fullchain.pem key.pem | docker secret create NAME -`,

@@ -1,4 +1,4 @@
-import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
+import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { suggestNotReadyRemedy, suggestPortRemedies } from '../../../manager/problems/ports.js'
 import {
   problemId,
@@ -132,7 +132,7 @@ function issuedState(
 }
 
 function ownState(view: View, secret: string, unixMs: number): CertificateState {
-  const found = certificateInSecret(view, secret)
+  const found = readSecretCertificate(view, secret)
   const failure = (text: string) => ({ failure: { cause: 'secret', text, isUrgent: true } as const })
   if (typeof found === 'string') return { certificate: 'missing', ...failure(found) }
   const { notBeforeMs, notAfterMs } = found

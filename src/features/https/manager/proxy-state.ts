@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
+import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
@@ -156,6 +156,6 @@ function listSpecCertificates(view: View, { Labels }: Service['spec']): readonly
   if (tls.mode === 'auto')
     return sitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
   if (tls.mode !== 'secret') return []
-  const certificate = certificateInSecret(view, tls.secret)
+  const certificate = readSecretCertificate(view, tls.secret)
   return typeof certificate === 'object' ? [certificate] : []
 }

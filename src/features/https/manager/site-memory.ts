@@ -1,7 +1,7 @@
 // Limits the memory that sites take in a proxy. Each proxy loads the routes of all stacks, and a short label can expand
 // to megabytes there.
 import { groupBy } from '../../../env/group-by.js'
-import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
+import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Service } from '../../../model/objects.js'
 import { errorWithRemedies, otherStep } from '../../../model/problems/remedies.js'
@@ -84,7 +84,7 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
       )
     }
     const secret = getTlsSecret(Labels)
-    const certificate = secret && certificateInSecret(view, secret)
+    const certificate = secret && readSecretCertificate(view, secret)
     const ofChain = typeof certificate === 'object' ? certificate.chainPem.length * bytesPer.character : 0
     return { bytes: sum(prefixes.map(ofPrefix)) + ofChain, prefixes, isProtected }
   }

@@ -2,7 +2,7 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/images/local-images.js'
 import type { LocalImage } from '../../../model/objects.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { acceptsImageCalls, awaitedDigest, setPresence } from '../../../manager/policy/local-images.js'
+import { acceptsImageCalls, findAwaitedDigest, setPresence } from '../../../manager/policy/local-images.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Change, Tx } from '../../../store/store.js'
 import { mayStartTransfer, FairQueue, type TransferLimits } from '../../../manager/transfer/fair-queue.js'
@@ -219,7 +219,7 @@ function getQueueKey({ image, nodeId, into }: DesiredTransfer): string {
 /** Rejects the tasks that wait for an image, as a failed pull would, so that their restart policy applies. */
 function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): void {
   for (const task of tx.tasks.by('node', nodeId)) {
-    if (awaitedDigest(task) !== digest) continue
+    if (findAwaitedDigest(task) !== digest) continue
     const err = `No such image: ${task.spec.ContainerSpec?.Image ?? digest} (${reason})`
     tx.update('tasks', task.id, {
       status: {

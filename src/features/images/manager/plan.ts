@@ -1,13 +1,13 @@
 import { listStoppedTasks } from '../../../manager/data/moves.js'
 import {
   acceptsImageCalls,
-  awaitedDigest,
-  awaitedImage,
-  imagesToSave,
+  findAwaitedDigest,
+  findAwaitedImage,
+  listImagesToSave,
   isDrained,
   listStorageNodes,
 } from '../../../manager/policy/local-images.js'
-import { recentSpecs } from '../../../manager/policy/revisions.js'
+import { listRecentSpecs } from '../../../manager/policy/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'
@@ -31,7 +31,7 @@ const maxSources = 32
 export interface ImageUse {
   /** The images that storage nodes keep. */
   readonly digests: ReadonlySet<string>
-  /** The images of `recentSpecs`, which engines keep too. */
+  /** The images of `listRecentSpecs`, which engines keep too. */
   readonly recent: ReadonlySet<string>
   /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
   readonly idle: ReadonlySet<string>
@@ -64,7 +64,7 @@ export function computeImageUse(view: View): ImageUse {
     .unsorted()
     .filter(({ spec, isStopped }) => isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
   const built = new Set(all.flatMap((spec) => getLocalDigest(spec) ?? []))
-  const recent = recentSpecs(view)
+  const recent = listRecentSpecs(view)
   const withCacheKeys = view.localImages.unsorted().filter(({ cacheKeys }) => cacheKeys !== undefined)
   const pinned = (withCacheKeys.length === 0 ? [] : recent).flatMap((spec) => {
     const cacheKey = getPinnedImage(spec)?.cacheKey ?? ''
@@ -165,12 +165,12 @@ export function planTransfers(
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): DesiredTransfer[] => {
-      const image = tryKey(task.id, () => awaitedDigest(task))
+      const image = tryKey(task.id, () => findAwaitedDigest(task))
       const { nodeId } = task
       return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
     })
   const forUpdates = services
-    .flatMap((service) => tryKey(service.id, () => awaitedImage(view, service)) ?? [])
+    .flatMap((service) => tryKey(service.id, () => findAwaitedImage(view, service)) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
       Array.from(lacking.keys(), (nodeId): DesiredTransfer => ({ image: image.id, nodeId, into: 'engine' })),
     )
@@ -213,7 +213,7 @@ export function planTransfers(
 /** Returns the transfers that the leader needs, because it saves the built images with the swarm's state. */
 export function planBackupTransfers(view: View, nodeId: string): readonly DesiredTransfer[] {
   if (view.nodes.get(nodeId)?.status.state !== 'ready') return []
-  return imagesToSave(view)
+  return listImagesToSave(view)
     .filter(
       (image) => !image.storedOn.includes(nodeId) && listStorageNodes(view, image).some(acceptsImageCalls),
     )

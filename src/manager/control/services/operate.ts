@@ -77,7 +77,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
   restart(tx, services, stopSeconds) {
     const stopped = services.filter(({ isStopped }) => isStopped)
     actions.start(tx, stopped)
-    const servers = restartedWith(tx, services)
+    const servers = listRestartedServices(tx, services)
     for (const service of servers) {
       retry(tx, service, () => true)
       for (const task of tx.tasks.by('service', service.id).filter(isLive)) restartTask(tx, task)
@@ -88,7 +88,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
 }
 
 /** Returns the services that get new tasks when these restart: they themselves, and their dependents with `restart`. */
-export function restartedWith(view: View, services: readonly Service[]): readonly Service[] {
+export function listRestartedServices(view: View, services: readonly Service[]): readonly Service[] {
   const dependents = listRelatedServices(view, services, 'dependents', (dependency) => dependency.restart)
   return distinct([...services, ...dependents]).filter(
     (service) => !service.isStopped && !mustComplete(view, service),

@@ -8,10 +8,10 @@ import { isPaused, isRollback, isUpdating } from '../../../model/services/update
 import type { Patch } from '../../../store/action.js'
 import type { Tx } from '../../../store/store.js'
 import { hasCompletedBefore } from '../../orchestrator/completion.js'
-import { sameRelease } from '../../orchestrator/dirty.js'
-import { sameValue } from '../../policy/equal.js'
-import { fillingTasks } from '../../orchestrator/slot.js'
-import { serviceState, listSlots } from '../../orchestrator/status/service-state.js'
+import { isSameRelease } from '../../orchestrator/dirty.js'
+import { isSameValue } from '../../policy/equal.js'
+import { listFillingTasks } from '../../orchestrator/slot.js'
+import { computeServiceState, listSlots } from '../../orchestrator/status/service-state.js'
 import {
   hasFaultPassed,
   findSlotReleases,
@@ -19,7 +19,7 @@ import {
   findLastGoodRelease,
 } from '../../orchestrator/update/good-release.js'
 import { hasChanged, findRunningDeployment } from '../../policy/deployments.js'
-import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
+import { findCurrentTask, getSlotRelease } from '../../policy/current-task.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isUnstable } from '../../orchestrator/restart-policy.js'
 
@@ -31,7 +31,7 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
   // The tasks that stay on their nodes have yet to prove their release, so its update goes on.
   if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, next.spec))
     return switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
-  if (sameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
+  if (isSameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
     return amendUnfinishedRelease(tx, service, next)
   return beginUpdate(tx, service, next)
 }
@@ -41,7 +41,7 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
   const good = findLastGoodRelease(tx, service, tx.clusterMs, true)
   const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
   // If this update fails, it must not bring back the release that a user is rolling back.
-  if (!sameRelease(next.spec, service.spec) && isReturning(tx, service))
+  if (!isSameRelease(next.spec, service.spec) && isReturning(tx, service))
     return { ...patch, ...keepAsPrevious(service) }
   // The current release is not known to work yet, so a rollback still goes to the one before it.
   if (previousSpec !== undefined && isOnTrial(tx, service, next.spec)) {
@@ -84,7 +84,7 @@ function shouldResume(tx: Tx, service: Service, spec: ServiceSpec): boolean {
 }
 
 function changesMode(service: Service, next: Written): boolean {
-  return !sameValue(next.spec.Mode ?? {}, service.spec.Mode)
+  return !isSameValue(next.spec.Mode ?? {}, service.spec.Mode)
 }
 
 /** Gives an earlier spec the new number of replicas if the write scales the service, so that a rollback keeps it. */
@@ -100,7 +100,7 @@ function applyScaling(
 function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean {
   const { Placement = {} } = before.TaskTemplate ?? {}
   const placed = (spec: ServiceSpec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } })
-  return !sameRelease(before, after) && isDeepStrictEqual(placed(before), placed(after))
+  return !isSameRelease(before, after) && isDeepStrictEqual(placed(before), placed(after))
 }
 
 /** Whether the service, or its stack, is on its way back to an earlier release. */
@@ -129,7 +129,7 @@ function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Servic
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
   const canRun = (task: Task | undefined) =>
-    releaseOfSlot(service, task) !== service ||
+    getSlotRelease(service, task) !== service ||
     (task !== undefined && isServing(task) && !isUnstable(task, tx.clusterMs))
   if (!isScaling) return { updateStatus: status }
   // `undefined` stands for an added slot, which has no current task.
@@ -148,7 +148,7 @@ function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
   const deployment = findRunningDeployment(tx, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, spec.Name)) return false
   const { cause } = deployment.attempt
-  return sameRelease(next, spec) || (cause?.kind === 'site' && cause.serviceName === spec.Name)
+  return isSameRelease(next, spec) || (cause?.kind === 'site' && cause.serviceName === spec.Name)
 }
 
 /** Returns the changes for a rollback that a user has asked for. As in Docker, a second one undoes it. */
@@ -178,14 +178,14 @@ export function keepComplete(tx: Tx, service: Service): boolean {
     waitsFor: undefined,
     isStopped: undefined,
   }
-  if (serviceState(tx, service, tx.clusterMs).state !== 'complete')
+  if (computeServiceState(tx, service, tx.clusterMs).state !== 'complete')
     tx.update('services', service.id, { ...settled, isComplete: true })
   return true
 }
 
 /** Returns the changes that make `next` the service's release. @param good the last release that has worked. */
 function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']): Patch<Service> {
-  if (good !== undefined && sameRelease(next.spec, good.spec)) {
+  if (good !== undefined && isSameRelease(next.spec, good.spec)) {
     const patch = { ...next, slotReleases: undefined, ...keepAsPrevious(good) }
     // The service already runs the good release, so it needs no other to return to.
     if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
@@ -215,15 +215,15 @@ function asksForRetry(before: ServiceSpec, after: ServiceSpec): boolean {
     RollbackConfig,
     Labels: Object.fromEntries(Object.entries(Labels).filter(([name]) => name.startsWith('skep.'))),
   })
-  const isRepeated = sameValue(before.Mode, after.Mode) && sameValue(before.Labels, after.Labels)
-  return isRepeated || !sameValue(pickSettings(before), pickSettings(after))
+  const isRepeated = isSameValue(before.Mode, after.Mode) && isSameValue(before.Labels, after.Labels)
+  return isRepeated || !isSameValue(pickSettings(before), pickSettings(after))
 }
 
 /** Resumes a paused update, and retries its failed slots. @returns the service's changes. */
 export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
   if (!isUnfinished(tx, service, tx.clusterMs))
     return { good: undefined, slotReleases: undefined, updateStatus: undefined }
-  for (const task of listSlots(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
+  for (const task of listSlots(tx, service).flatMap((tasks) => listFillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })
     // An unhealthy task may run on after its verdict.

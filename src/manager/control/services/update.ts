@@ -16,7 +16,7 @@ import {
   findRemovedNetwork,
   withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
-import { isTaskDirty, sameRelease } from '../../orchestrator/dirty.js'
+import { isTaskDirty, isSameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
 import { stopService, withoutEarlierReleases } from '../../policy/stop-service.js'
@@ -147,7 +147,7 @@ export function rollbackService(
 function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? startNextIteration(tx, service)
-  const isNewRelease = !sameRelease(patch.spec ?? service.spec, service.spec)
+  const isNewRelease = !isSameRelease(patch.spec ?? service.spec, service.spec)
   const { previousSpecVersion } = { ...service, ...patch }
   tx.update('services', service.id, {
     ...patch,
@@ -196,7 +196,7 @@ function planUpdate(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args:
       registryAuth: chooseRegistryAuth(service, args),
     }),
     // Only the release of a deployment waits for the services that it depends on.
-    ...(!sameRelease(spec, service.spec) && { waitsFor: undefined }),
+    ...(!isSameRelease(spec, service.spec) && { waitsFor: undefined }),
   }
 }
 

@@ -7,7 +7,7 @@ import type { Service } from '../../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
-import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
+import { findIngressNetwork, needsIngress } from '../../policy/ingress.js'
 
 /**
  * Refuses an explicit attachment to the ingress network. A service joins it by publishing ports.
@@ -26,7 +26,7 @@ export function checkNoIngressAttachment(view: View, spec: ServiceSpec): void {
 
 /** @throws {SwarmError} FailedPrecondition if the service needs the ingress network and there is none. */
 export function checkIngressPresent(view: View, spec: ServiceSpec): void {
-  if (needsIngress(spec) && ingressNetwork(view) === undefined) {
+  if (needsIngress(spec) && findIngressNetwork(view) === undefined) {
     throw clusterError(
       'FailedPrecondition',
       'service needs ingress network, but no ingress network is present',

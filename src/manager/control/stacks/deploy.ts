@@ -26,7 +26,7 @@ import { checkDataIsKept, stackChange } from '../../data/check-change.js'
 import type { StackChange, StackPlan, WriteArgs } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
-import { beginDeployment, checkIsLatest, closeDeployment, stillResumed } from '../stack-history.js'
+import { beginDeployment, checkIsLatest, closeDeployment, listResumedServices } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
@@ -133,7 +133,7 @@ function findStoppedByUser(
   lastGood: number | undefined,
 ): readonly string[] {
   const deployed = listDeployments(tx, stack).findLast(isAttempted)?.services ?? []
-  const resumed = stillResumed(tx, stack, lastGood)
+  const resumed = listResumedServices(tx, stack, lastGood)
   const isOff = (service: Service) => {
     const { Name } = service.spec
     if (service.isStopped || resumed.includes(Name)) return true

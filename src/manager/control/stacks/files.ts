@@ -12,9 +12,9 @@ import { referencesOf } from '../../../store/index-keys.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
-import { checkedConfig, checkedSecret } from '../secrets.js'
+import { checkConfigSpec, checkSecretSpec } from '../secrets.js'
 import { nameConflict } from './ownership.js'
-import { rollbackTargets } from '../../policy/revisions.js'
+import { listRollbackTargets } from '../../policy/revisions.js'
 import { hasSameContent } from '../replace-file.js'
 
 export interface PlacedFiles {
@@ -46,7 +46,7 @@ export function placeFiles(
   const table = kind === 'config' ? 'configs' : 'secrets'
   const placed = new Map<string, Config | Secret>()
   const changes = specs.map((sent): StackChange => {
-    const spec = kind === 'config' ? checkedConfig(sent) : checkedSecret(sent)
+    const spec = kind === 'config' ? checkConfigSpec(sent) : checkSecretSpec(sent)
     const { Name: base } = spec
     const versions = tx[table].by('stack', stack).filter((object) => isVersionOf(object.spec.Name, base))
     const same = versions.find((object) => hasSameContent(object.spec, spec))
@@ -103,7 +103,7 @@ export function* dropUnusedFiles(
     .filter((object) => hashedPattern.test(object.spec.Name))
     .filter(({ id }) => !placed.has(id) && tx.services.by(kind, id).length === 0)
   if (candidates.length === 0) return
-  const earlier = rollbackTargets(tx)
+  const earlier = listRollbackTargets(tx)
   const kept = new Set(earlier.flatMap(referencesOf[kind]))
   const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
   const ofSites = new Set(

@@ -10,8 +10,8 @@ import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange, WriteArgs } from '../interface.js'
 import { normaliseNetworkSpec, validateNetworkSpec } from '../network-spec.js'
-import { addNetwork, obstacleToRemoval } from '../networks.js'
-import { nameConflict, ownerText } from './ownership.js'
+import { addNetwork, findObstacleToRemoval } from '../networks.js'
+import { nameConflict, formatOwner } from './ownership.js'
 
 type Args = WriteArgs<'deployStack'>
 
@@ -39,7 +39,7 @@ export function applyNetwork(
   const { Labels = {}, Attachable = false } = spec
   const isAttachable = existing.spec.Attachable ?? false
   if (owner !== stack) {
-    const shared = `shared: it belongs to ${ownerText(tx.visibility, owner)}`
+    const shared = `shared: it belongs to ${formatOwner(tx.visibility, owner)}`
     const note = Attachable && !isAttachable ? `${shared}, and only services can join it` : shared
     return { kind: 'network', name, action: 'keep', note }
   }
@@ -94,7 +94,7 @@ export function* dropNetworks(
       yield { kind: 'network', name, action: 'leave' }
       continue
     }
-    const obstacle = obstacleToRemoval(tx, network, getStackVisibility(stack))
+    const obstacle = findObstacleToRemoval(tx, network, getStackVisibility(stack))
     if (obstacle !== undefined) {
       yield { kind: 'network', name, action: 'leave', note: `not removed yet: ${obstacle}`, isDeferred: true }
       continue

@@ -3,7 +3,7 @@ import { badRequest, SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
 import type { Tx } from '../../../store/store.js'
-import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
+import { findObstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import type { StackChange, StackSpec } from '../interface.js'
 
 /**
@@ -30,17 +30,17 @@ export function nameConflict(
   const remedy = kind === 'service' ? 'remove the other one' : 'set `external: true` to share it'
   return new SwarmError(
     'AlreadyExists',
-    `${kind} ${name} already exists and belongs to ${ownerText(visibility, owner)}: choose another name, or ${remedy}`,
+    `${kind} ${name} already exists and belongs to ${formatOwner(visibility, owner)}: choose another name, or ${remedy}`,
     { details: { kind, name } },
   )
 }
 
-export function ownerText(visibility: Visibility, stack: string | undefined): string {
+export function formatOwner(visibility: Visibility, stack: string | undefined): string {
   if (stack === undefined) return 'no stack'
   return visibility.includes(stack) ? `stack ${stack}` : 'another stack'
 }
 
 /** Whether a deployer's transaction must leave a service as it is, because it has an administrator's settings. */
 export function isOffLimits(tx: Tx, spec: ServiceSpec): boolean {
-  return tx.byDeployer && obstacleToDeployer(tx, spec) !== undefined
+  return tx.byDeployer && findObstacleToDeployer(tx, spec) !== undefined
 }

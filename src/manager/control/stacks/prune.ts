@@ -13,14 +13,14 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { type Tx, type View, createTimedView } from '../../../store/store.js'
-import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
+import { findObstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { listDeployedServices, type Attempted } from '../../policy/deployments.js'
-import { tasksInTheWay } from '../../scheduler/index.js'
+import { listTasksInTheWay } from '../../scheduler/index.js'
 import type { ControlContext } from '../context.js'
 import { writeOrPreview } from '../dry-run.js'
 import type { StackChange, Control, WriteArgs } from '../interface.js'
-import { obstacleToRemoval } from '../networks.js'
-import { obstacleToFileRemoval } from '../secrets.js'
+import { findObstacleToRemoval } from '../networks.js'
+import { findObstacleToFileRemoval } from '../secrets.js'
 import { deleteService } from '../services/remove.js'
 import { forgetRemovedStack } from '../stack-history.js'
 import { outdatedError } from '../../../model/errors.js'
@@ -40,7 +40,7 @@ export function* dropServices(
     const { id, spec: before, cron } = service
     const { Name: name } = before
     if (names.has(name) || isOneOff(before)) continue
-    const obstacle = tx.byDeployer ? obstacleToDeployer(tx, before) : undefined
+    const obstacle = tx.byDeployer ? findObstacleToDeployer(tx, before) : undefined
     if (!prunes || obstacle !== undefined) {
       yield {
         kind: 'service',
@@ -117,7 +117,7 @@ export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
     if (service.waitsFor !== undefined) continue
     const task = activeTasks(service).find(hasPlacementError)
     if (task === undefined) continue
-    for (const { serviceId = '' } of tasksInTheWay(createTimedView(tx), task, old)) {
+    for (const { serviceId = '' } of listTasksInTheWay(createTimedView(tx), task, old)) {
       if (tx.services.get(serviceId) !== undefined) deleteService(tx, serviceId)
     }
   }
@@ -135,7 +135,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
     const obstacle =
       network === undefined
         ? findObstacleToPruning(tx, deployment, object.id)
-        : obstacleToRemoval(tx, network, getStackVisibility(getStackName(network)))
+        : findObstacleToRemoval(tx, network, getStackVisibility(getStackName(network)))
     if (obstacle !== undefined) return { ...object, obstacle }
     if (network !== undefined) tx.remove('networks', network.id)
     return object
@@ -146,7 +146,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
 function findObstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
   const service = view.services.get(id)
   if (service === undefined || getStackName(service) !== stack || !attempt.byDeployer) return undefined
-  return obstacleToDeployer(view, service.spec)
+  return findObstacleToDeployer(view, service.spec)
 }
 
 export function removeStack(
@@ -197,7 +197,7 @@ function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Gener
       kind: 'network',
       id: network.id,
       name: network.spec.Name,
-      note: obstacleToRemoval(tx, network),
+      note: findObstacleToRemoval(tx, network),
     })
   }
   for (const kind of ['secret', 'config'] as const) {
@@ -206,7 +206,7 @@ function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Gener
         kind,
         id: file.id,
         name: file.spec.Name,
-        note: obstacleToFileRemoval(parts, tx, kind, file),
+        note: findObstacleToFileRemoval(parts, tx, kind, file),
       })
     }
   }

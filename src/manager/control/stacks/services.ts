@@ -18,11 +18,11 @@ import type { Tx } from '../../../store/store.js'
 import { planRetry, predictSpecEffect } from '../../orchestrator/index.js'
 import { listSlots } from '../../orchestrator/status/service-state.js'
 import { isLeftBehind } from '../../orchestrator/status/stage.js'
-import { restartRules } from '../../orchestrator/spec.js'
+import { getRestartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
 import { currentRevision } from '../../policy/revisions.js'
 import { stopService } from '../../policy/stop-service.js'
-import { sameRelease } from '../../orchestrator/dirty.js'
+import { isSameRelease } from '../../orchestrator/dirty.js'
 import { meetsConstraints } from '../../orchestrator/node.js'
 import { admitService, type ControlContext } from '../context.js'
 import type { StackChange, StackSpec, WriteArgs } from '../interface.js'
@@ -152,7 +152,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
  * have restored the data since (`deployments/undo.test.ts`).
  */
 function migratesAgain(tx: Tx, { existing, spec }: PlannedService): boolean {
-  return existing?.isComplete === true && mustComplete(tx, existing) && !sameRelease(spec, existing.spec)
+  return existing?.isComplete === true && mustComplete(tx, existing) && !isSameRelease(spec, existing.spec)
 }
 
 /** Whether the new spec takes an address from a published port. Compares addresses and subnets as text. */
@@ -225,7 +225,7 @@ function checkDependencies(
       throw badRequest(`service ${serviceName} depends on ${dependsOn}, which does not exist`)
     }
     if (condition !== 'completed' || isJob(spec)) continue
-    if (restartRules(spec.TaskTemplate?.RestartPolicy).condition === 'any') {
+    if (getRestartRules(spec.TaskTemplate?.RestartPolicy).condition === 'any') {
       throw badRequest(
         `service ${serviceName} waits for ${dependsOn} to complete, but ${dependsOn} restarts whenever it ends: set its restart policy to "no" or "on-failure"`,
       )

@@ -28,7 +28,7 @@ export class LogBroker {
   /** See `Dispatcher.logs`. The subscription begins with the first read. */
   async *read(request: LogRequest, signal: AbortSignal): AsyncGenerator<LogBatch, void, undefined> {
     if (signal.aborted) return
-    const tasks = selectedTasks(this.#view, request.selector)
+    const tasks = listSelectedTasks(this.#view, request.selector)
     const nodeCount = new Set(tasks.map(({ nodeId }) => nodeId)).size
     const subscription = new LogSubscription(this.#env, this.#view, this.#session, request, nodeCount)
     const onAbort = () => subscription.cancel()
@@ -142,7 +142,7 @@ export class LogBroker {
 }
 
 /** Returns the existing tasks that match a log selector. */
-export function selectedTasks(view: View, { serviceIds, taskIds }: LogSelector): readonly Task[] {
+export function listSelectedTasks(view: View, { serviceIds, taskIds }: LogSelector): readonly Task[] {
   const tasks = [
     ...serviceIds.flatMap((serviceId) => view.tasks.by('service', serviceId)),
     ...taskIds.flatMap((taskId) => view.tasks.get(taskId) ?? []),

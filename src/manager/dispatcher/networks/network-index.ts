@@ -13,7 +13,13 @@ import type { Commit, View } from '../../../store/store.js'
 import { listKeptPorts } from '../../policy/good-release.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type ClaimConflict } from './claims.js'
-import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow } from './rows.js'
+import {
+  buildEndpointRow,
+  buildNetworkRow,
+  networksOfService,
+  buildNodeRow,
+  buildServiceRow,
+} from './rows.js'
 import { TrackedTable } from './tracked-table.js'
 
 /** How a commit affects the overlay network state that is sent to nodes. */
@@ -65,7 +71,7 @@ export class NetworkIndex {
     this.#nodeLog = new ChangeLog(revision)
     this.#claims = new Claims(view)
     for (const network of view.networks.list()) {
-      const row = tryKey(network.id, () => networkRow(network))
+      const row = tryKey(network.id, () => buildNetworkRow(network))
       if (row !== undefined) this.#addTable(row)
     }
   }
@@ -175,7 +181,7 @@ export class NetworkIndex {
   }
 
   setNetwork(id: string, network: Network | undefined): void {
-    const row = network && this.#tryKey(id, () => networkRow(network))
+    const row = network && this.#tryKey(id, () => buildNetworkRow(network))
     const known = this.#tables.get(id)
     if (isDeepStrictEqual(known?.network, row)) return
     if (known !== undefined) this.#dropTable(known)
@@ -203,7 +209,9 @@ export class NetworkIndex {
       const wasPublishing = this.#isPublishing
       const row =
         service && now.includes(networkId)
-          ? this.#tryKey(id, () => serviceRow(service, table.network, listKeptPorts(this.#view, service)))
+          ? this.#tryKey(id, () =>
+              buildServiceRow(service, table.network, listKeptPorts(this.#view, service)),
+            )
           : undefined
       if (table.setService(this.#revision, id, row)) {
         this.#markAffected(networkId)
@@ -232,7 +240,8 @@ export class NetworkIndex {
       const attachment = task?.networks.find((network) => network.networkId === networkId)
       const ofService = service && table.services.get(service.id)
       const parent = service && ofService && { service, row: ofService }
-      const row = task && attachment && this.#tryKey(id, () => endpointRow(task, attachment, node, parent))
+      const row =
+        task && attachment && this.#tryKey(id, () => buildEndpointRow(task, attachment, node, parent))
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
@@ -244,7 +253,7 @@ export class NetworkIndex {
   }
 
   setNode(id: string, node: Node | undefined): void {
-    const row = node && this.#tryKey(id, () => nodeRow(node))
+    const row = node && this.#tryKey(id, () => buildNodeRow(node))
     const rivals = this.#claims.set(id, row)
     if (row === undefined || row.simulated === true || peerAddress(row.addr) !== undefined)
       this.#onLoopback.delete(id)

@@ -42,9 +42,9 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
-import { releaseWithPort } from '../../policy/good-release.js'
+import { findReleaseWithPort } from '../../policy/good-release.js'
 import { ownPublishOptions } from '../../policy/publish-options.js'
-import { sameEndpoint } from '../../policy/same-spec.js'
+import { isSameEndpoint } from '../../policy/same-spec.js'
 
 /**
  * Pure functions that build the overlay network state which managers send to agents. That state is a set of tables,
@@ -60,7 +60,7 @@ const shortId = /^[0-9a-f]{12}/
 const isOfMesh = ({ PublishMode }: PortConfig) => PublishMode !== 'host'
 
 /** Returns undefined if the network is not an overlay, or is not allocated yet. */
-export function networkRow(network: Network): DataPathNetwork | undefined {
+export function buildNetworkRow(network: Network): DataPathNetwork | undefined {
   const { spec, driverState } = network
   const row = dataPathNetwork(network)
   const isPredefined = spec.Labels?.[predefinedNetworkLabel] === 'true'
@@ -72,7 +72,7 @@ export function networkRow(network: Network): DataPathNetwork | undefined {
  * Returns what agents need to send overlay traffic to this node. Returns undefined if the node cannot carry such
  * traffic, or has not been assigned its numeric `index` yet.
  */
-export function nodeRow(node: Node): DataPathNode | undefined {
+export function buildNodeRow(node: Node): DataPathNode | undefined {
   const { id, index, dataPath, witness } = node
   if (index === undefined || dataPath === undefined || dataPath.problem !== undefined) return undefined
   // A witness only votes in Raft and runs no containers, so it takes no part in overlay networks.
@@ -100,7 +100,7 @@ export function seenAddress(node: Node): string | undefined {
  * unless the task has addresses there and its state is between ASSIGNED and RUNNING.
  * @param parent its service, with the service's row in this network.
  */
-export function endpointRow(
+export function buildEndpointRow(
   task: Task,
   attachment: TaskNetwork,
   node: Node | undefined,
@@ -171,7 +171,7 @@ function listMeshPorts(task: Task, service: Service): readonly PortConfig[] | un
   const isRenumbered =
     endpoint !== undefined &&
     !isDeepStrictEqual(task.endpoint.ports, endpoint.ports) &&
-    sameEndpoint(task.endpoint.spec, endpoint.spec)
+    isSameEndpoint(task.endpoint.spec, endpoint.spec)
   const { ports } = isRenumbered ? endpoint : task.endpoint
   return ports.filter(isOfMesh)
 }
@@ -231,7 +231,7 @@ export function networksOfService(service: Service): ReadonlySet<string> {
  * yet, or if this is the ingress network and the service publishes no ports on it.
  * @param kept the service's `listKeptPorts`.
  */
-export function serviceRow(
+export function buildServiceRow(
   service: Service,
   { id: networkId, ingress }: DataPathNetwork,
   kept: readonly PortConfig[] = [],
@@ -272,7 +272,7 @@ export function serviceRow(
  */
 function listKeptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
   return kept.flatMap((port) => {
-    const { publishAddr } = parseNetworkLabels(releaseWithPort(service, port)?.spec.Labels)
+    const { publishAddr } = parseNetworkLabels(findReleaseWithPort(service, port)?.spec.Labels)
     const getAddresses = publishAddrsOfPorts(publishAddr)
     const addresses = getAddresses(port.PublishedPort ?? 0, port.TargetPort ?? 0, port.Protocol || 'tcp')
     return addresses.map((address) => `${publishedText(port)}=${address}`)

@@ -8,7 +8,7 @@ import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
 import { findOpenDeployment, type Attempted } from '../../policy/deployments.js'
 import { hasNamedRelease } from '../dirty.js'
-import { isSettled, serviceState } from '../status/service-state.js'
+import { isSettled, computeServiceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 import { hasReached, hasStarted } from '../status/stage.js'
 
@@ -16,7 +16,7 @@ import { hasReached, hasStarted } from '../status/stage.js'
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
  * scheduler and rolling updates check that field to decide whether to wait.
  */
-export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
+export const createDependencyLoop: LoopFactory = ({ store, newQueue }) => {
   const { view, clock } = store
   const queue = newQueue()
   const waiting = new Set<string>()
@@ -61,7 +61,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
   if (service === undefined) return undefined
   if (service.isStopped) return service.waitsFor
   // A service with no new tasks to start need not wait.
-  const state = serviceState(view, service, nowMs)
+  const state = computeServiceState(view, service, nowMs)
   const runsAlready = isSettled(state) && state.running > 0 && service.cron === undefined
   if (runsAlready || isRollback(service)) return undefined
 
@@ -110,7 +110,7 @@ function listDependencies(view: View, { dependsOn = [] }: Service, nowMs: number
   // The loop also visits the names that it adds.
   for (const name of byName.keys()) {
     const [other] = view.services.by('name', name.toLowerCase())
-    if (other === undefined || serviceState(view, other, nowMs).state !== 'complete') continue
+    if (other === undefined || computeServiceState(view, other, nowMs).state !== 'complete') continue
     for (const indirect of other.dependsOn ?? []) {
       if (!byName.has(indirect.dependsOn)) byName.set(indirect.dependsOn, indirect)
     }
@@ -123,7 +123,7 @@ const hasNoReplicas = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas 
 /** Whether `other` meets a `depends_on` condition. As in Compose, a dependent does not wait for the monitor period. */
 function isMet(view: View, other: Service, { condition, required }: Dependency, nowMs: number): boolean {
   if (other.isStopped) return !required
-  const { state } = serviceState(view, other, nowMs)
+  const { state } = computeServiceState(view, other, nowMs)
   // It was scaled to zero, or has done its work.
   if (state === 'stopped' || state === 'complete') return true
   if (state === 'exited' && condition === 'started') return true

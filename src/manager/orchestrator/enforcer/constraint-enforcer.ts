@@ -3,7 +3,7 @@ import { createdClusterMs, type Node, type Service, type Task } from '../../../m
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/tasks/task-predicates.js'
 import { buildPool, remainingPool, type GenericPool } from '../../policy/generic-resources.js'
-import { sameValue } from '../../policy/equal.js'
+import { isSameValue } from '../../policy/equal.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
@@ -16,7 +16,7 @@ import { noBoundary, type TryKey } from '../../../env/error-boundary.js'
  * It sets the task's desired state to SHUTDOWN, and the slot gets a new task. swarmkit marks the task REJECTED instead,
  * so its resources count as free while the container is still using them.
  */
-export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
+export const createConstraintEnforcer: LoopFactory = ({ store, newQueue }) => {
   const nodes = newQueue()
   const failedTasks = newQueue()
   nodes.addAll(store.view.nodes.list())
@@ -39,7 +39,7 @@ export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
 function mayMatter(before: Node | undefined, after: Node | undefined): boolean {
   if (before === undefined || after === undefined) return false
   if (mayChangeEligibility(before, after)) return true
-  return !sameValue(before.description?.Resources, after.description?.Resources)
+  return !isSameValue(before.description?.Resources, after.description?.Resources)
 }
 
 /** @returns the number of tasks checked. */

@@ -10,7 +10,7 @@ import { stopTask } from '../../policy/stop-task.js'
  * them. `manager/csi` then calls the plugin.
  * Behaviour: moby/swarmkit manager/orchestrator/volumeenforcer, manager/scheduler/scheduler.go.
  */
-export const volumeEnforcer: LoopFactory = ({ store, newQueue }) => {
+export const createVolumeEnforcer: LoopFactory = ({ store, newQueue }) => {
   const volumes = newQueue()
   volumes.addAll(store.view.volumes.list())
   return {
@@ -29,7 +29,7 @@ function enforce(tx: Tx, volumeId: string): number {
   const volume = tx.volumes.get(volumeId)
   if (volume === undefined) return 0
   const tasks = tx.tasks.by('volume', volumeId)
-  for (const id of tasksToStop(volume, tasks)) {
+  for (const id of listTasksToStop(volume, tasks)) {
     stopTask(tx, id, 'volume enforcer', 'attached to volume which is being drained')
   }
   const publishStatus = withUnusedReleased(volume, tasks)
@@ -38,7 +38,7 @@ function enforce(tx: Tx, volumeId: string): number {
 }
 
 /** Returns the IDs of the tasks that must stop because their volume is being drained. */
-export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly string[] {
+export function listTasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly string[] {
   if (spec.Availability !== 'drain') return []
   return tasks.filter(isActiveTask).map(({ id }) => id)
 }

@@ -14,7 +14,7 @@ import { finishRun, followSchedule } from './cron.js'
 import { planJob, type JobSlot } from './plan.js'
 
 /** The control loop that runs jobs to completion. Each pass reconciles only the jobs affected by recent changes. */
-export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
+export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
   const jobs = new Set<string>()
   const globalJobs = new Set<string>()
   const dirty = newQueue()

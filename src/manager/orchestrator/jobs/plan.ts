@@ -19,7 +19,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'
-import { isFinal, inheritRestartState, nextRestart } from '../restart-policy.js'
+import { isFinal, inheritRestartState, planNextRestart } from '../restart-policy.js'
 import { groupByNode, groupBySlot, blocksSuccessor, getSlotId } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
@@ -183,7 +183,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     const options = { desiredState, jobIteration, ...inheritRestartState(service, task) }
     return { state: 'running', shutdown: desired, create: options }
   }
-  const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
+  const { restart, delayMs } = planNextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
   return { state: 'running', shutdown: desired, create: options }
 }

@@ -33,7 +33,7 @@ interface Survey {
 }
 
 /** Decides whether each prepared successor may start while the old task still runs. See `checksOverlap`. */
-export function overlapLoop(ask: AskNode): LoopFactory {
+export function createOverlapLoop(ask: AskNode): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const tasks = newQueue()
     const awaitsVerdict = (task: Task) => {

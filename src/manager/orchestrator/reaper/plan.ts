@@ -6,7 +6,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { isSameContainer, findLastOwner } from '../../data/anonymous.js'
 import { findFirstFailure } from '../restart-policy.js'
-import { restartRules, statusTimeMs } from '../spec.js'
+import { getRestartRules, statusTimeMs } from '../spec.js'
 import { findCurrentTask } from '../../policy/current-task.js'
 
 /** Default number of tasks kept per slot, including the current one. */
@@ -57,7 +57,7 @@ export function planHistory(
   limit: number,
   mustStay: (task: Task) => boolean = () => false,
 ): HistoryPlan {
-  const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
+  const { maxAttempts } = getRestartRules(service.spec.TaskTemplate?.RestartPolicy)
   // Docker keeps a task for each attempt. A deployer must not multiply the size of its history in that way.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined
   const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : getHistoryLimit(service, limit)

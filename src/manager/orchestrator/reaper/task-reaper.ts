@@ -17,7 +17,7 @@ const keysPerTransaction = 50
 const tasksPerSlice = 1000
 
 /** Deletes tasks that are no longer needed. */
-export const taskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
+export const createTaskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
   /** Ready when the collected slots and tasks are due. */
   const batch = newQueue()
   /** The tasks and slots whose transaction has failed. */

@@ -9,7 +9,7 @@ import { isMarkedForRemoval, runsAsDesired } from '../../../model/tasks/task-pre
 import type { View } from '../../../store/schema.js'
 import { followsData } from '../../data/mounts.js'
 import type { NodeOf } from '../node.js'
-import { fillingTasks } from '../slot.js'
+import { listFillingTasks } from '../slot.js'
 import { getReplicaCount } from '../spec.js'
 
 /** Reads the inputs of `planReplicated` from the store. @param tasks all tasks of the service. */
@@ -24,7 +24,7 @@ export interface Slot {
   readonly slot: number
   /** All tasks of the slot, including ended ones. */
   readonly tasks: readonly Task[]
-  /** The tasks that occupy the slot, normally those that are meant to run (see `fillingTasks`). Never empty. */
+  /** The tasks that occupy the slot, normally those that are meant to run (see `listFillingTasks`). Never empty. */
   readonly filling: readonly Task[]
 }
 
@@ -87,7 +87,7 @@ export function divideSlots(
   const filled: Slot[] = []
   const dead = new Map<number, readonly Task[]>()
   for (const [slot, slotTasks] of tasks) {
-    const filling = fillingTasks(service, slotTasks)
+    const filling = listFillingTasks(service, slotTasks)
     if (filling.length === 0) dead.set(slot, slotTasks)
     else filled.push({ slot, tasks: slotTasks, filling })
   }

@@ -14,7 +14,7 @@ const hasStarted = ({ status }: Task) => !neverStarted(taskStateName(status.stat
  * Describes an ended or unhealthy task as the cause of a failure. For any other task, the caller must replace `kind`
  * and `text`.
  */
-export function causeOfTask(view: View, service: Service, task: Task): DeploymentCause {
+export function findTaskCause(view: View, service: Service, task: Task): DeploymentCause {
   const node = view.nodes.get(task.nodeId)
   const { container, failure } = task.status
   const hasRun = container !== undefined && hasStarted(task)

@@ -15,13 +15,19 @@ import {
   isUpdating,
 } from '../../../model/services/update-state.js'
 import { isAwaited } from '../../policy/completion.js'
-import { imageWaitText } from '../../policy/local-images.js'
-import { lastUndoneRevision } from '../../policy/revisions.js'
+import { describeImageWait } from '../../policy/local-images.js'
+import { findLastUndoneRevision } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
 import { hasSlotOnNode, meetsConstraints } from '../node.js'
 import { blocksSuccessor, groupByNode, groupBySlot } from '../slot.js'
 import { getReplicaCount } from '../spec.js'
-import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
+import {
+  collectSlotFacts,
+  computeSlotState,
+  explainWaiting,
+  type SlotFacts,
+  type SlotState,
+} from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
 export const serviceStateNames = [
@@ -74,9 +80,9 @@ const cacheOf = memoize((_service: Service, ..._inputs: readonly unknown[]): { s
  * @param view the store of any manager.
  * @param nowMs cluster time.
  */
-export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
+export function computeServiceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   const image = view.localImages.get(getLocalDigest(service.spec))
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
   // The store keeps a list of several tasks until one of them changes, but builds a shorter list for each call.
@@ -88,7 +94,7 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
 }
 
 /** Returns the state that users see: a site with an outage is failing, although its tasks run as they should. */
-export function shownState({ outage }: Service, current: ServiceState): ServiceState {
+export function getDisplayedState({ outage }: Service, current: ServiceState): ServiceState {
   if (outage === undefined || current.state !== 'converged') return current
   return { ...current, state: 'failing', reason: outageText(outage) }
 }
@@ -104,7 +110,7 @@ export const unknownState: ServiceState = {
 function computeState(view: View, facts: SlotFacts): ServiceState {
   const { service } = facts
   if (service.isStopped) return { state: 'stopped', reason: '', running: 0, desired: 0 }
-  const slots = slotStates(view, facts)
+  const slots = listSlotStates(view, facts)
   const desired = desiredSlots(service, slots.length)
   if (service.isComplete) return { state: 'complete', reason: '', running: desired, desired }
   const counts = isJob(service.spec) ? isDone : isSatisfied
@@ -113,8 +119,8 @@ function computeState(view: View, facts: SlotFacts): ServiceState {
 }
 
 /** Returns the state of each slot that has a task. */
-export function slotStates(view: View, facts: SlotFacts): readonly SlotState[] {
-  return listSlots(view, facts.service).flatMap((tasks) => slotState(tasks, facts) ?? [])
+export function listSlotStates(view: View, facts: SlotFacts): readonly SlotState[] {
+  return listSlots(view, facts.service).flatMap((tasks) => computeSlotState(tasks, facts) ?? [])
 }
 
 /** Returns the tasks of each slot. For a job, only those of the current iteration. */
@@ -171,7 +177,7 @@ function judge(
   // The most serious of the things that hold the service up.
   const trouble =
     failing?.reason ??
-    imageWaitText(view, service) ??
+    describeImageWait(view, service) ??
     waiting?.reason ??
     closedPort ??
     blockedReason ??
@@ -233,7 +239,7 @@ function closedPortText(view: View, { id }: Service): string | undefined {
     .by('service', id)
     .find((task) => isActiveTask(task) && task.status.portWait?.kind === 'timed-out' && !isServing(task))
   if (task === undefined) return undefined
-  const reason = waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) })
+  const reason = explainWaiting(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) })
   return `${reason}; if that is intended, give the service a health check`
 }
 
@@ -243,7 +249,7 @@ function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judge
     // A node can hold a run up too, for example because its volume is gone.
     .find((task) => isActiveTask(task) && !isRunning(task) && (task.status.err ?? '') !== '')
   if (waiting !== undefined)
-    return { state: 'pending', reason: waitingReason(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
+    return { state: 'pending', reason: explainWaiting(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
   // A node that is down or drained counts, because it may be back in time for the run.
   const nodes = view.nodes.list().filter((node) => node.witness !== true && meetsConstraints(service, node))
   if (nodes.length === 0) return { state: 'pending', reason: 'no node meets its constraints' }
@@ -272,7 +278,7 @@ function judgeSettled(view: View, service: Service, slots: readonly SlotState[])
 
 /** Describes the failed update, if the service's spec comes from its automatic rollback. That may still be running. */
 export function explainAutoRollback(view: View, service: Service): string | undefined {
-  const last = isRollback(service) ? lastUndoneRevision(view, service.id) : undefined
+  const last = isRollback(service) ? findLastUndoneRevision(view, service.id) : undefined
   if (last?.replacedBy !== 'failure') return undefined
   const rollbackReason = service.updateStatus?.rollbackReason
   const text = `the update to revision ${last.number} failed and was rolled back`

@@ -21,7 +21,7 @@ import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
 import { followsCompletedRun, isUnstable, lifetimeMs, mayHaveCompletedRun } from '../restart-policy.js'
-import { fillingTasks, type SlotContext } from '../slot.js'
+import { listFillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
 
@@ -55,7 +55,7 @@ export interface SlotFacts {
 }
 
 /** Reads the facts that the states of a service's slots depend on. @param nowMs cluster time. */
-export function slotFacts(view: View, service: Service, nowMs: number): SlotFacts {
+export function collectSlotFacts(view: View, service: Service, nowMs: number): SlotFacts {
   return {
     service,
     nodeOf: (id) => view.nodes.get(id),
@@ -65,8 +65,8 @@ export function slotFacts(view: View, service: Service, nowMs: number): SlotFact
 }
 
 /** Returns a slot's state, or undefined if the slot is about to get a new task or be removed. */
-export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
-  const filling = fillingTasks(facts.service, tasks)
+export function computeSlotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
+  const filling = listFillingTasks(facts.service, tasks)
   const running = filling.find((task) => isSeenRunning(task, facts.nodeOf))
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
@@ -89,7 +89,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (running !== undefined) {
     // A running task has an error while its container is paused.
     if (isActiveTask(task) && task.status.err) {
-      return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
+      return { state: 'waiting', reason: explainWaiting(task, facts), isOutdated }
     }
     if (failed === undefined || hasRecovered(running, failed, facts)) {
       const blockedReason = findBlockedReason(running, tasks, facts)
@@ -100,7 +100,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (isResting(tasks, task)) return { state: 'resting', reason: '', isOutdated }
   // If the replacement for a failed task cannot be scheduled, report that instead of the earlier failure.
   if (failed === undefined || hasPlacementError(task)) {
-    return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
+    return { state: 'waiting', reason: explainWaiting(task, facts), isOutdated }
   }
   const state = running === undefined ? 'failing' : 'recovering'
   return { state, reason: failureReason(failed, task, facts), ended: failed, isOutdated }
@@ -151,10 +151,10 @@ function findBlockedReason(
   )
   const waiting = successors.find(isActiveTask)
   // A present error says more than an earlier failure, which says more than "is preparing".
-  if (waiting?.status.err) return waitingReason(waiting, facts)
+  if (waiting?.status.err) return explainWaiting(waiting, facts)
   const failed = newestTask(successors.filter(hasFailed))
   if (failed !== undefined) return endText(failed, facts)
-  return waiting === undefined ? undefined : waitingReason(waiting, facts)
+  return waiting === undefined ? undefined : explainWaiting(waiting, facts)
 }
 
 /** Whether the task is known to be running. The last status from a node that is down does not count. */
@@ -185,7 +185,7 @@ export function mustBeReplaced(task: Task, { service, nodeOf }: SlotContext): bo
 }
 
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */
-export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
+export function explainWaiting(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const { state, message, err = '' } = task.status
   if (err !== '') return `${getSlotName(task)}: ${err}`
   const node = nodeOf(task.nodeId)

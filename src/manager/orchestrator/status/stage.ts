@@ -20,8 +20,14 @@ import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { countFailures, followsCompletedRun, maxFailures } from '../restart-policy.js'
 import { statusTimeMs } from '../spec.js'
-import { serviceState, listSlots } from './service-state.js'
-import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } from './slot-state.js'
+import { computeServiceState, listSlots } from './service-state.js'
+import {
+  collectSlotFacts,
+  isSeenRunning,
+  mustBeReplaced,
+  computeSlotState,
+  type SlotFacts,
+} from './slot-state.js'
 
 /**
  * Returns the stage of the service's worst replica. A stopped service has nothing left to do, so it has the last stage.
@@ -29,7 +35,7 @@ import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } f
  */
 export function findStage(view: View, service: Service, nowMs: number): ReplicaStage {
   if (runsNoTasks(service)) return 'watched'
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   const slotStages = new Set<ReplicaStage>()
   let filledSlots = 0
   for (const tasks of listSlots(view, service)) {
@@ -39,7 +45,7 @@ export function findStage(view: View, service: Service, nowMs: number): ReplicaS
     filledSlots++
   }
 
-  const { state, desired } = serviceState(view, service, nowMs)
+  const { state, desired } = computeServiceState(view, service, nowMs)
   const lacksSlots = filledSlots < desired || (filledSlots === 0 && state === 'pending')
   if (lacksSlots) slotStages.add('pending')
   // `replicaStages` is ordered from worst to best.
@@ -54,7 +60,7 @@ export function hasReached(view: View, service: Service, stage: Stage, nowMs: nu
   if (service.isComplete) return true
   // The canary has yet to pass.
   if (awaitsVerdict(service)) return false
-  if (serviceState(view, service, nowMs).desired === 0) return false
+  if (computeServiceState(view, service, nowMs).desired === 0) return false
   const reached = findStage(view, service, nowMs)
   return replicaStages.indexOf(reached) >= replicaStages.indexOf(stage)
 }
@@ -62,7 +68,7 @@ export function hasReached(view: View, service: Service, stage: Stage, nowMs: nu
 /** Returns the stage of one replica, or undefined if its slot is about to get a task or be removed. */
 function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): ReplicaStage | undefined {
   const { service } = facts
-  const slot = slotState(tasks, facts)
+  const slot = computeSlotState(tasks, facts)
   if (slot === undefined) return undefined
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
   const task = newestTask(tasks.filter(isDesired))
@@ -114,7 +120,7 @@ export function extraWatchMs(service: Service, task: Task): number {
 
 /** Whether a slot has used up its tries, or gets no further task. */
 export function hasSlotFailed(tasks: readonly Task[], facts: SlotFacts): boolean {
-  const state = slotState(tasks, facts)?.state
+  const state = computeSlotState(tasks, facts)?.state
   if (state !== 'failing' && state !== 'exited') return false
   const task = newestTask(tasks.filter(isDesired))
   return task === undefined || countFailures(task) >= maxFailures
@@ -125,7 +131,7 @@ export function hasSlotFailed(tasks: readonly Task[], facts: SlotFacts): boolean
  * @param nowMs cluster time.
  */
 export function hasGivenUp(view: View, service: Service, nowMs: number): boolean {
-  const facts = slotFacts(view, service, nowMs)
+  const facts = collectSlotFacts(view, service, nowMs)
   return listSlots(view, service).some((tasks) => !tasks.some(isDesired) && hasSlotFailed(tasks, facts))
 }
 

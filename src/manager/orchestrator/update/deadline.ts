@@ -1,12 +1,12 @@
 import { getRelease } from '../../../model/services/releases.js'
-import { imageWaitText } from '../../policy/local-images.js'
+import { describeImageWait } from '../../policy/local-images.js'
 import { readLabel } from '../../../model/labels/index.js'
 import { newestTask } from '../../../model/tasks/task-predicates.js'
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { Tx } from '../../../store/transaction.js'
 import { updateRules } from '../spec.js'
-import { causeOfTask } from '../status/cause.js'
-import { waitingReason } from '../status/slot-state.js'
+import { findTaskCause } from '../status/cause.js'
+import { explainWaiting } from '../status/slot-state.js'
 import { failUpdate } from './failure.js'
 import type { Rollout } from './rollout.js'
 
@@ -28,10 +28,10 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   if (tx.clusterMs < slot.sinceMs + deadlineMs) return slot.sinceMs + deadlineMs
 
   const duration = service.spec.Labels?.['skep.update.deadline']
-  const imageWait = imageWaitText(tx, service)
+  const imageWait = describeImageWait(tx, service)
   const cause =
     imageWait === undefined
-      ? waitingReason(task, { nodeOf: (id) => tx.nodes.get(id) })
+      ? explainWaiting(task, { nodeOf: (id) => tx.nodes.get(id) })
       : `${service.spec.Name} ${imageWait}`
   const why = `after ${duration} without progress: ${cause}`
   if (updateRules(service).failureAction === 'continue') {
@@ -43,7 +43,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
     return tx.clusterMs
   }
   const text = `made no progress for ${duration}: ${cause}`
-  const stalled = { ...causeOfTask(tx, service, task), kind: 'stalled', text } as const
+  const stalled = { ...findTaskCause(tx, service, task), kind: 'stalled', text } as const
   failUpdate(tx, service, stalled, { reason: why, rollbackReason: why, stalledBy: cause })
   return Infinity
 }

@@ -16,8 +16,8 @@ import { hasNamedRelease } from '../dirty.js'
 import { updateRules } from '../spec.js'
 import { withLaterEdits } from './later-edits.js'
 import { rollForwardAfterFailure } from './roll-forward.js'
-import { obstacleToSpec, protectionObstacle, withCommonAccessRules } from './rollback-spec.js'
-import { causeOfTask } from '../status/cause.js'
+import { findObstacleToSpec, findProtectionObstacle, withCommonAccessRules } from './rollback-spec.js'
+import { findTaskCause } from '../status/cause.js'
 
 /** Whether a failure of the service's tasks still counts against its release. */
 export function isOnTrial(view: View, service: Service): boolean {
@@ -49,7 +49,7 @@ export function countFailedSlot(tx: Tx, service: Service, task: Task): void {
     counted = tx.update('services', service.id, { updateStatus: { ...status, rollout: { slots, failures } } })
   }
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return
-  failUpdate(tx, counted, causeOfTask(tx, service, task), {
+  failUpdate(tx, counted, findTaskCause(tx, service, task), {
     reason: `due to failure or early termination of task ${task.id}`,
     plainReason: 'because a new task failed',
   })
@@ -144,8 +144,9 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   const changed = findChangedFiles(view, service, previous)
   if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'
-  if (protectionObstacle(view, service.spec, previous)) return "that would remove the site's new protection"
-  return obstacleToSpec(view, service, withCommonAccessRules(view, service.spec, previous))
+  if (findProtectionObstacle(view, service.spec, previous))
+    return "that would remove the site's new protection"
+  return findObstacleToSpec(view, service, withCommonAccessRules(view, service.spec, previous))
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */

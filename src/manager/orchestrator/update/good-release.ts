@@ -23,12 +23,12 @@ import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import { isPaused, isUpdating, lacksVerdict } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
-import { findCurrentTask, mayHaveStarted, releaseOfSlot } from '../../policy/current-task.js'
+import { findCurrentTask, mayHaveStarted, getSlotRelease } from '../../policy/current-task.js'
 import { hasDoneItsWork } from '../completion.js'
 import { sameButPlacement } from '../../policy/same-spec.js'
 import { hasUnfinishedUpdate, isTaskDirty } from '../dirty.js'
 import { countFailures, isUnstable, lifetimeMs } from '../restart-policy.js'
-import { fillingTasks } from '../slot.js'
+import { listFillingTasks } from '../slot.js'
 import { listSlots } from '../status/service-state.js'
 import { isHealthy } from '../status/stage.js'
 
@@ -122,7 +122,7 @@ export function findSlotReleases(
   for (const slotTasks of groupBy(tasks, slotKey).values()) {
     const current = findCurrentTask(slotTasks)
     if (current === undefined) continue
-    neededVersions.add(releaseOfSlot(service, current).specVersion)
+    neededVersions.add(getSlotRelease(service, current).specVersion)
     // A task that is starting needs two releases: its own if it succeeds, and the earlier one if it does not.
     if (isActiveTask(current)) neededVersions.add(current.specVersion)
     if (current.status.state < TaskState.Running) neededVersions.add(current.rollout?.returnsTo)
@@ -152,7 +152,7 @@ export function isUnfinished(view: View, service: Service, nowMs: number, skipsM
   if (!isBetweenReleases) return false
   if (lacksVerdict(service)) return true
 
-  const tasks = listSlots(view, service).flatMap((slot) => fillingTasks(service, slot))
+  const tasks = listSlots(view, service).flatMap((slot) => listFillingTasks(service, slot))
   if (tasks.length === 0) return true
   for (const task of tasks) {
     if (isTaskDirty(service, task, view.nodes.get(task.nodeId))) return true

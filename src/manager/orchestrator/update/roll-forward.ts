@@ -10,7 +10,7 @@ import { findOpenDeployment } from '../../policy/deployments.js'
 import { keepRevision, listRevisions } from '../../policy/revisions.js'
 import { hasNamedRelease } from '../dirty.js'
 import { listSlots } from '../status/service-state.js'
-import { obstacleToSpec } from './rollback-spec.js'
+import { findObstacleToSpec } from './rollback-spec.js'
 import { findCurrentTask } from '../../policy/current-task.js'
 
 /**
@@ -58,7 +58,7 @@ function findUndoneRelease(view: View, service: Service): Release | undefined {
   const { spec, specVersion } = last
   // An update by one of Docker's clients pauses, as in Docker.
   if (!hasNamedRelease(view, deployment, { ...service, spec })) return undefined
-  if (obstacleToSpec(view, service, spec) !== undefined) return undefined
+  if (findObstacleToSpec(view, service, spec) !== undefined) return undefined
   const registryAuth = service.previousRegistryAuth
   return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }) }
 }

@@ -19,9 +19,9 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
-import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
-import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
-import { userName, usersInSecret } from '../../policy/password-secret.js'
+import { findObstacleToDeployer } from '../../deployer-rules/stored-intent.js'
+import { findIngressNetwork, needsIngress } from '../../policy/ingress.js'
+import { userName, readSecretUsers } from '../../policy/password-secret.js'
 
 const getLabelName = (rule: AccessRule) => `skep.http.${rule}`
 const getLabelValue = (rule: AccessRule, { Labels }: ServiceSpec) => Labels?.[getLabelName(rule)]
@@ -49,8 +49,8 @@ function findCommonAddresses(now: string, then: string): string | undefined {
 
 /** Chooses between the current and the earlier password secret. Returns undefined if neither is safe. */
 function findCommonUsers(view: View, now: string, then: string): string | undefined {
-  const current = usersInSecret(view, secretName.parse(now) ?? '')
-  const earlier = usersInSecret(view, secretName.parse(then) ?? '')
+  const current = readSecretUsers(view, secretName.parse(now) ?? '')
+  const earlier = readSecretUsers(view, secretName.parse(then) ?? '')
   // One of the secrets is gone or invalid.
   if (typeof current !== 'object' || typeof earlier !== 'object') return now
   // All earlier logins are still valid.
@@ -63,7 +63,7 @@ function findCommonUsers(view: View, now: string, then: string): string | undefi
 
 /**
  * Tightens the access rules of an earlier spec, so that it admits no client that the current spec refuses. A rule that
- * cannot be tightened stays, and `protectionObstacle` reports it.
+ * cannot be tightened stays, and `findProtectionObstacle` reports it.
  * @returns the same object if its rules are strict enough.
  */
 export function withCommonAccessRules<S extends ServiceSpec>(
@@ -90,7 +90,7 @@ export const describeAccessRules = (spec: ServiceSpec): string =>
  * Returns the ID of a removed network that an earlier spec needs, or `ingress` if it needs that one and there is none.
  */
 export function findRemovedNetwork(view: View, earlier: ServiceSpec): string | undefined {
-  if (needsIngress(earlier) && ingressNetwork(view) === undefined) return 'ingress'
+  if (needsIngress(earlier) && findIngressNetwork(view) === undefined) return 'ingress'
   return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
 }
 
@@ -102,7 +102,7 @@ export const listSiteSpecs = (view: View): readonly ServiceSpec[] =>
  * @param earlier empty if the rollback removes the service.
  * @param sites the specs that the other sites have afterwards. This service's own is ignored.
  */
-export function protectionObstacle(
+export function findProtectionObstacle(
   view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
@@ -164,14 +164,14 @@ function coversRoute(prefix: Route, { host, path }: Route): boolean {
   return matchesHost(prefix.host, host) || matchesHost(host, prefix.host)
 }
 
-/** @throws {SwarmError} FailedPrecondition for a `protectionObstacle`. */
+/** @throws {SwarmError} FailedPrecondition for a `findProtectionObstacle`. */
 export function checkKeepsProtection(
   view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
   sites?: readonly ServiceSpec[],
 ): void {
-  const obstacle = protectionObstacle(view, current, earlier, sites)
+  const obstacle = findProtectionObstacle(view, current, earlier, sites)
   if (obstacle === undefined) return
   const labels = listAccessRules(current.Labels).map(getLabelName)
   throw wrongState(
@@ -182,7 +182,7 @@ export function checkKeepsProtection(
 const isProtected = ({ Labels }: ServiceSpec) => listAccessRules(Labels).length > 0
 
 /** Explains why a service can no longer get a spec that it has had before. */
-export function obstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {
+export function findObstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {
   if (findRemovedNetwork(view, spec)) return 'a network of the previous spec was removed'
   if (referencesOf.secret(spec).some((id) => view.secrets.get(id) === undefined)) {
     return 'a secret of the previous spec was removed'
@@ -191,5 +191,5 @@ export function obstacleToSpec(view: View, service: Service, spec: Service['spec
     return 'a config of the previous spec was removed'
   }
   const belongsToDeployer = service.spec.Labels?.[confinedLabel] !== undefined
-  return belongsToDeployer ? obstacleToDeployer(view, service.spec, spec) : undefined
+  return belongsToDeployer ? findObstacleToDeployer(view, service.spec, spec) : undefined
 }

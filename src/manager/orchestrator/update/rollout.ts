@@ -6,7 +6,7 @@ import { isLive, isUndecided, servesAsDesired, standsBy } from '../../../model/t
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { awaitsVerdict, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
 import { isUnstable } from '../restart-policy.js'
-import { isReconnecting, parseSlotKey, keyOfSlot, type SlotContext } from '../slot.js'
+import { isReconnecting, parseSlotKey, getSlotKey, type SlotContext } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { SlotId } from '../task.js'
 import { isAdded, isUnplaceable } from './budget.js'
@@ -14,7 +14,7 @@ import {
   isPausedNode,
   firstFailureMs,
   hasNoSuccessor,
-  leavingTasks,
+  listLeavingTasks,
   findNeededWork,
   planSlotUpdate,
   getSlotProgress,
@@ -158,9 +158,9 @@ export class Rollout {
   scan(view: ScanView, slots: readonly RolloutSlot[]): void {
     const { service } = view
     for (const { slotId, tasks } of slots)
-      if (tasks.some(awaitsRestart)) this.#restarting.add(keyOfSlot(service.id, slotId))
+      if (tasks.some(awaitsRestart)) this.#restarting.add(getSlotKey(service.id, slotId))
     for (const slot of slots) {
-      const key = keyOfSlot(service.id, slot.slotId)
+      const key = getSlotKey(service.id, slot.slotId)
       const need = isAhead(service, slot) ? 'update' : findNeededWork(slot, view)
       if (need === 'update') this.#recallFailure(key, slot, view)
       this.#sort(key, slot, view)
@@ -168,7 +168,7 @@ export class Rollout {
       if (need === undefined) continue
       this.#found.isReconnecting ||= slot.tasks.some((task) => isReconnecting(task, view.nodeOf))
       this.#found.needs++
-      if (leavingTasks(slot, view).length > 0) this.#leaving.set(key, slot.slotId)
+      if (listLeavingTasks(slot, view).length > 0) this.#leaving.set(key, slot.slotId)
       if (need === 'update') this.#found.updates++
     }
   }
@@ -305,7 +305,7 @@ export class Rollout {
   #evict(view: RolloutView, most: number): readonly SlotUpdate[] {
     const { nowMs, tasksOf } = view
     for (const [key, slotId] of this.#leaving) {
-      if (leavingTasks({ slotId, tasks: tasksOf(key) }, view).length > 0) continue
+      if (listLeavingTasks({ slotId, tasks: tasksOf(key) }, view).length > 0) continue
       this.#leaving.delete(key)
       this.#stalledSinceMs = Infinity
     }
@@ -328,7 +328,7 @@ export class Rollout {
       if (nowMs < this.#evictAtMs && !this.#failedAtMs.has(key)) continue
       this.#leaving.delete(key)
       this.#activate(key, slotId, nowMs)
-      const leaving = leavingTasks({ slotId, tasks: tasksOf(key) }, view)
+      const leaving = listLeavingTasks({ slotId, tasks: tasksOf(key) }, view)
       evictions.push({ slotId, shutdownTaskIds: leaving.map(({ id }) => id) })
     }
     return evictions
@@ -490,7 +490,7 @@ function getPriority(slot: RolloutSlot, view: ScanView): Priority {
   if (isUnplaceable(tasks)) return 'unplaceable'
   const serving = tasks.filter(servesAsDesired)
   if (serving.length === 0) return 'down'
-  if (leavingTasks(slot, view).length > 0) return 'leaving'
+  if (listLeavingTasks(slot, view).length > 0) return 'leaving'
   if (serving.some((task) => isUnproven(view.service, task))) return 'unproven'
   if (serving.some((task) => isUnstable(task, view.nowMs))) return 'unstable'
   return 'serving'

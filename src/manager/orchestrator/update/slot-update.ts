@@ -20,7 +20,7 @@ import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsCompletedRun, inheritRestartState } from '../restart-policy.js'
 import {
   blocksSuccessor,
-  fillingTasks,
+  listFillingTasks,
   isDrained,
   isLeaving,
   isOutdated,
@@ -72,7 +72,7 @@ export function isPausedNode(slotId: SlotId, { nodeOf }: Pick<SlotContext, 'node
 }
 
 /** Returns the slot's tasks that run on a draining node and wait for a replacement elsewhere. */
-export function leavingTasks({ slotId, tasks }: RolloutSlot, { nodeOf }: SlotContext): readonly Task[] {
+export function listLeavingTasks({ slotId, tasks }: RolloutSlot, { nodeOf }: SlotContext): readonly Task[] {
   return 'slot' in slotId ? tasks.filter((task) => isDrained(task, nodeOf)) : []
 }
 
@@ -83,7 +83,7 @@ export function leavingTasks({ slotId, tasks }: RolloutSlot, { nodeOf }: SlotCon
  */
 export function findNeededWork(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
-  const filling = fillingTasks(service, slot.tasks)
+  const filling = listFillingTasks(service, slot.tasks)
   if (!isHeldBack(service) && filling.some((task) => isOutdated(task, service, context))) return 'update'
   if (filling.some((task) => mustLeave(slot.slotId, task, context))) return 'move'
   return undefined
@@ -141,7 +141,7 @@ export function getSlotProgress(
   // The failure is counted, so the update moves on after its delay.
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
 
-  const filling = fillingTasks(service, tasks)
+  const filling = listFillingTasks(service, tasks)
   if (filling.length === 0) return { kind: 'gone' }
   const release = getTargetRelease(service, findCurrentTask(tasks))
   const updated = filling.find(

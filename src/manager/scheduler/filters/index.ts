@@ -39,12 +39,12 @@ export function hasCapacity(state: NodeInfo, requirements: Requirements): boolea
 }
 
 /** Returns the first filter that rejects the node, or undefined if the task fits. */
-export function failingFilter(state: NodeInfo, requirements: Requirements): Filter | undefined {
+export function findFailingFilter(state: NodeInfo, requirements: Requirements): Filter | undefined {
   return filters.find((filter) => !passes(filter, state, requirements))
 }
 
 /** Returns all filters that reject the node. */
-export function failingFilters(state: NodeInfo, requirements: Requirements): readonly Filter[] {
+export function listFailingFilters(state: NodeInfo, requirements: Requirements): readonly Filter[] {
   return filters.filter((filter) => !passes(filter, state, requirements))
 }
 

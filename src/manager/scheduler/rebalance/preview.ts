@@ -5,7 +5,7 @@ import { ClusterFacts } from '../cluster-facts.js'
 import type { TimedView } from '../../../store/store.js'
 import { findRebalanceObstacle, type Obstacle } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
-import { nodesAsTheyWillBe } from './rebalancer.js'
+import { forecastNodes } from './rebalancer.js'
 
 export interface RebalancePreview {
   /** The moves, in the order in which they would happen. */
@@ -25,7 +25,7 @@ export async function previewRebalance(
   signal: AbortSignal,
 ): Promise<RebalancePreview> {
   const facts = new ClusterFacts({ view, clock })
-  const nodes = await nodesAsTheyWillBe(env, view, signal)
+  const nodes = await forecastNodes(env, view, signal)
   const planner = new MovePlanner(nodes, facts, { nowMs: Infinity, settleMs: 0 })
   const moves: Move[] = []
   const obstacles: RebalancePreview['obstacles'][number][] = []

@@ -244,7 +244,7 @@ class Rebalancer implements Loop {
     const { tryKey } = this.#due.errors
     const budget = maxMovesAtOnce - this.#moving.size
     const nodes =
-      budget > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, tryKey) : new NodeSet()
+      budget > 0 ? await forecastNodes(this.#env, this.#store.view, signal, tryKey) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
     const check = (service: Service) => {
@@ -264,10 +264,10 @@ class Rebalancer implements Loop {
   }
 }
 
-export const rebalancerLoop: LoopFactory = (context) => new Rebalancer(context)
+export const createRebalancerLoop: LoopFactory = (context) => new Rebalancer(context)
 
 /** Builds the scheduler's view of the nodes, leaving out the tasks that are being moved off them. */
-export async function nodesAsTheyWillBe(
+export async function forecastNodes(
   env: Env,
   view: View,
   signal: AbortSignal,

@@ -19,7 +19,13 @@ import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { isCandidate } from '../../../model/tasks/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
-import { findCopy, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
+import {
+  findCopy,
+  isMissing,
+  findReplicaSpec,
+  listTasksUsing,
+  findReplicaService,
+} from '../../data/copies.js'
 import {
   hasReturned,
   isDownOrRemoved,
@@ -253,7 +259,7 @@ export class MoveStep {
     const { view } = this.#context.store
     const { from, to } = this.#move
     const replicas = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
-    const specs = new Set(replicas.map((replica) => specOfReplica(view, replica)))
+    const specs = new Set(replicas.map((replica) => findReplicaSpec(view, replica)))
     const mounts = [...specs].flatMap((spec) => spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [])
     const movedPaths = this.#move.volumes.filter((moved) => moved.startsWith('/'))
     const paths: VolumeName[] = []
@@ -283,7 +289,9 @@ export class MoveStep {
     const isGone = (view: View) => restore !== undefined && isDownOrRemoved(view, from.nodeId)
     const wasGone = isGone(store.view)
     for (const end of wasGone ? [to] : [from, to]) {
-      while (volumes.some((name) => tasksUsing(store.view, parseVolumeName(name), end.nodeId).length > 0)) {
+      while (
+        volumes.some((name) => listTasksUsing(store.view, parseVolumeName(name), end.nodeId).length > 0)
+      ) {
         this.#mustBeReady(end)
         await sleep(env, stopPollMs, this.#signal)
       }
@@ -403,6 +411,6 @@ export class MoveStep {
 function findMoveOwner(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
   if (restore?.snapshot.repository !== undefined) return restore.snapshot.repository
   const [replica = ''] = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
-  const service = serviceOfReplica(view, replica)
+  const service = findReplicaService(view, replica)
   return service === undefined ? 'unused volumes' : ownerOfService(service.spec)
 }

@@ -4,7 +4,7 @@ import type { LoopFactory } from '../../loop/loop.js'
 import { MoveStep, type FetchFiles, type MoverContext } from './move-step.js'
 
 /** Control loop that moves volumes between nodes. A step of a move can take hours, so steps run in the background. */
-export function volumeMoverLoop(
+export function createVolumeMoverLoop(
   obstaclesOn: MoverContext['obstaclesOn'],
   getCallee: MoverContext['getCallee'],
   fetchFiles?: FetchFiles,

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
 import { withLocalDataLabels } from '../../../../src/compose/stack/local-data.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
-import { volumeNotes } from '../../../../src/manager/data/plan-notes.js'
+import { listVolumeNotes } from '../../../../src/manager/data/plan-notes.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aService } from '../../../lib/fakes/builders.js'
 
@@ -46,7 +46,7 @@ test('the plan says which mounts tie a service to a node', () => {
     service({ Name: 'shards' }, { Source: 's{{.Task.Slot}}' }),
     service({ Name: 'etcd', Mode: { Replicated: { Replicas: 3 } } }, { Source: 'raft' }, 1),
   ]
-  assert.deepEqual(volumeNotes(emptyTables(), services, []), [
+  assert.deepEqual(listVolumeNotes(emptyTables(), services, []), [
     tie('db', 'it to one node'),
     tie('web', 'it to one node'),
     'web: it updates start-first, so its old and new task write to /d at the same time',
@@ -61,15 +61,15 @@ test('the plan names an anonymous volume by its path, and repeats no note of the
   const services = [web, service({ Name: 'db' })]
   const ofWeb = tie('web', 'it to one node', '/html')
   const ofDb = tie('db', 'it to one node')
-  assert.deepEqual(volumeNotes(tables, services, []), [ofWeb, ofDb])
+  assert.deepEqual(listVolumeNotes(tables, services, []), [ofWeb, ofDb])
   tables.services.set('s', aService({ id: 's', spec: web }))
-  assert.deepEqual(volumeNotes(tables, services, []), [ofDb])
+  assert.deepEqual(listVolumeNotes(tables, services, []), [ofDb])
 })
 
 test('the plan warns of services that share a directory, but may run on different nodes', () => {
   const bind = (Name: string, Source: string, ReadOnly = false) =>
     service({ Name }, { Type: 'bind', Source, ReadOnly })
-  const notes = volumeNotes(
+  const notes = listVolumeNotes(
     emptyTables(),
     [
       bind('app', '/srv/www'),
@@ -97,7 +97,9 @@ test('the plan does not warn of services that are constrained to the same node',
         },
       }),
     )
-    return volumeNotes(emptyTables(), services, []).some((note) => note.includes('may run on another node'))
+    return listVolumeNotes(emptyTables(), services, []).some((note) =>
+      note.includes('may run on another node'),
+    )
   }
   assert.equal(warned('node.id==a', 'node.id == a'), false)
   assert.equal(warned('node.id==a', 'node.id==b'), true)

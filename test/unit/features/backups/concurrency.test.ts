@@ -13,7 +13,7 @@ import { mayStartJob } from '../../../../src/features/backups/manager/concurrenc
 import { parseBackupRules } from '../../../../src/model/backups/backups.js'
 import { parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import { mayStartTransfer, FairQueue } from '../../../../src/manager/transfer/fair-queue.js'
-import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
+import { createVolumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import type { Callee } from '../../../../src/wire/rpc/index.js'
 import { aCluster, aNode, aService, newObject } from '../../../lib/fakes/builders.js'
@@ -89,7 +89,7 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
   }
   const loops = [
     createBackupLoop(listNodeObstacles, getCallee, 'a'),
-    volumeMoverLoop(listNodeObstacles, getCallee),
+    createVolumeMoverLoop(listNodeObstacles, getCallee),
   ]
   const leader = new LoopRunner(env, store, loops)
   leader.start()

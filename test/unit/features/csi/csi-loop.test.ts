@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { createCsiLoop } from '../../../../src/features/csi/manager/csi-loop.js'
-import { volumeAssignment } from '../../../../src/manager/dispatcher/assignment-set.js'
+import { buildVolumeAssignment } from '../../../../src/manager/dispatcher/assignment-set.js'
 import { reclaimed, released } from '../../../../src/model/volumes/cluster-volumes.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
 import type { Patch } from '../../../../src/store/action.js'
@@ -70,7 +70,7 @@ test('the leader creates, attaches, releases and deletes a volume, and keeps eac
     nodeId: 'a',
     assignment: { volumes: [{ id: 'v', source: 'data', target: '/data' }] },
   })
-  const assigned = () => volumeAssignment(store.view, task)
+  const assigned = () => buildVolumeAssignment(store.view, task)
   await change({ publishStatus: [on('a', 'pending-publish')] })
   await until(() => assigned() !== undefined)
   assert.deepEqual(assigned(), { error: 'cannot attach cluster volume data: a: no free slot' })
@@ -176,7 +176,7 @@ test('after a restore on another machine, the old machine loses the volume befor
   await store.update((tx) => markVolumesUnconfirmed(tx, false))
   leader.start()
   await until(() => volume()?.unconfirmed?.some(({ error }) => error !== undefined) === true)
-  assert.match(JSON.stringify(volumeAssignment(store.view, task)), /data may be in use on silent/)
+  assert.match(JSON.stringify(buildVolumeAssignment(store.view, task)), /data may be in use on silent/)
   assert.deepEqual(plugin.calls, [])
   await store.update((tx) => tx.remove('nodes', 'silent'))
   await until(() => volume()?.unconfirmed === undefined)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { computeImageUse, listRequestableSpecs } from '../../../../src/features/images/manager/plan.js'
 import { missingImage } from '../../../../src/features/images/manager/problems.js'
 import { newMove } from '../../../../src/manager/control/volume-moves.js'
-import { imagesToSave } from '../../../../src/manager/policy/local-images.js'
+import { listImagesToSave } from '../../../../src/manager/policy/local-images.js'
 import { holdBack, openStack, service } from '../../manager/deployments/stack.js'
 
 test("the running release's built image follows a move, is backed up, and is missed", async (t) => {
@@ -32,7 +32,7 @@ test("the running release's built image follows a move, is backed up, and is mis
     listRequestableSpecs(view, target).some((spec) => spec.TaskTemplate?.ContainerSpec?.Image === image(1)),
   )
   assert.deepEqual(
-    imagesToSave(view).map(({ id }) => id),
+    listImagesToSave(view).map(({ id }) => id),
     [digest(2), digest(1)],
   )
   assert.match(missingImage(view, shop.named('web'))[0]?.text ?? '', /needs the image web:1,/)

@@ -9,7 +9,7 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { NodeImages } from '../../../../src/features/images/worker/node-images.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/features/images/manager/pin-images.js'
-import { neededImages, recordPruned } from '../../../../src/manager/dispatcher/needed-images.js'
+import { listNeededImages, recordPruned } from '../../../../src/manager/dispatcher/needed-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import { stripAlgorithm, getLocalDigest, localImageTag } from '../../../../src/model/images/local-images.js'
 import type { NodeState } from '../../../../src/model/objects.js'
@@ -619,7 +619,7 @@ test('a prune frees the images of older revisions for good, and a rollback to th
   const oldest = getLocalDigest(first) ?? ''
   await pass(150_000)
   const unneededOf = (all: readonly string[]) =>
-    Promise.resolve(all.filter((one) => neededImages(store.view, [one]).length === 0))
+    Promise.resolve(all.filter((one) => listNeededImages(store.view, [one]).length === 0))
   const listed = await nodes.a.images.prune(unneededOf, true)
   assert.deepEqual(listed.builds, [oldest])
   assert.ok(listed.freedBytes > 0 && listed.freedBytes < listed.storedBytes / 2)

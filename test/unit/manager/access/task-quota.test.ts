@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stoppingWarnings } from '../../../../src/manager/problems/services.js'
+import { findStoppingWarnings } from '../../../../src/manager/problems/services.js'
 import type { Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -34,7 +34,7 @@ test('the status shows the containers of a removed service', async () => {
   await addTasks(shop, shop.service(id), 2, { desiredState: TaskState.Remove })
   await shop.ci.removeService({ id })
   const text = 'the removed service shop_web still has 2 containers on one, with a stop grace period of 10m0s'
-  assert.deepEqual(stoppingWarnings(shop.store.view), [{ text, services: ['shop_web'] }])
+  assert.deepEqual(findStoppingWarnings(shop.store.view), [{ text, services: ['shop_web'] }])
 })
 
 test('refusing any number of replicas costs about as much as refusing a hundred', async () => {

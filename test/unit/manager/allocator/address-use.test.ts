@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { countAddressUse, networksShortOfAddresses } from '../../../../src/manager/allocator/address-use.js'
+import {
+  countAddressUse,
+  listNetworksShortOfAddresses,
+} from '../../../../src/manager/allocator/address-use.js'
 import type { Network } from '../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -78,12 +81,12 @@ test('a gateway at the end of a subnet counts once', () => {
 test('auxiliary addresses can make a network short of addresses', () => {
   const AuxiliaryAddresses = Object.fromEntries([3, 4, 5, 6].map((last) => [`r${last}`, `10.0.1.${last}`]))
   const one = network({}, { IPAM: { Config: [{ Subnet: small.subnet, AuxiliaryAddresses }] } })
-  assert.deepEqual(networksShortOfAddresses(cluster(one, [])), [one])
+  assert.deepEqual(listNetworksShortOfAddresses(cluster(one, [])), [one])
 })
 
 test('a network is short of addresses when less than a tenth is left', () => {
   const short = (addresses: readonly string[]) =>
-    networksShortOfAddresses(cluster(network(), addresses)).map(({ id }) => id)
+    listNetworksShortOfAddresses(cluster(network(), addresses)).map(({ id }) => id)
   assert.deepEqual(short(['10.0.1.3', '10.0.1.4', '10.0.1.5']), [])
   assert.deepEqual(short(['10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6']), ['net'])
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Allocation } from '../../../../src/manager/allocator/allocation.js'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { vxlanIdsOption, type Service, type Task } from '../../../../src/model/objects.js'
 import { proxyNetwork } from '../../../../src/model/services/sites.js'
@@ -26,7 +26,7 @@ function cluster() {
   }
   const env = new SimulatedEnv(1, { log: logger })
   const { store, log } = memoryStore(env)
-  let runner = new LoopRunner(env, store, [allocatorLoop])
+  let runner = new LoopRunner(env, store, [createAllocatorLoop])
   /** Runs the allocator until it is idle. */
   const run = async () => {
     for (let turn = 0; turn < 20; turn++) {
@@ -37,7 +37,7 @@ function cluster() {
   /** @param meanwhile writes that happen before the new leader has read the store. */
   const restart = async (meanwhile: (tx: Tx) => void = () => undefined) => {
     await runner.stop()
-    runner = new LoopRunner(env, store, [allocatorLoop])
+    runner = new LoopRunner(env, store, [createAllocatorLoop])
     runner.start()
     await store.update(meanwhile)
     await run()
@@ -185,7 +185,7 @@ test('networks get their subnets in the order of their creation', async () => {
     await store.update((tx) => createNetwork(tx, id, { Ingress: id === 'b' }))
     await env.advanceAsync(1)
   }
-  const loop = manualLoop(allocatorLoop, env, store)
+  const loop = manualLoop(createAllocatorLoop, env, store)
   await loop.tick()
   const subnets = store.view.networks.list().map(({ id, ipam }) => `${id} ${ipam?.configs[0]?.subnet}`)
   assert.deepEqual(subnets, ['a 10.0.2.0/24', 'b 10.0.0.0/24', 'c 10.0.1.0/24'])
@@ -238,7 +238,7 @@ test('objects that are removed before the allocator sees them get nothing', asyn
     tx.create('nodes', newObject(aNode({ id: 'n' })))
     createTask(tx, 't', 's')
   })
-  const loop = manualLoop(allocatorLoop, env, store)
+  const loop = manualLoop(createAllocatorLoop, env, store)
   log.held = true
   const removed = store.update((tx) => {
     tx.remove('tasks', 't')
@@ -598,7 +598,7 @@ test('if the store records one port for two services, the second gets another po
 test('an object that was allocated at creation leaves no work for the loop', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const loop = manualLoop(allocatorLoop, env, store)
+  const loop = manualLoop(createAllocatorLoop, env, store)
   store.addCompleter(loop.completer)
   await loop.tick(AbortSignal.abort())
   await loop.tick()
@@ -615,7 +615,7 @@ test('an object that was allocated at creation leaves no work for the loop', asy
 test('a node without a free index gets the index of the next removed node', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const allocator = manualLoop(allocatorLoop, env, store)
+  const allocator = manualLoop(createAllocatorLoop, env, store)
   store.addCompleter(allocator.completer)
   const tick = () => allocator.tick()
   const create = (id: string) => store.update((tx) => void tx.create('nodes', newObject(aNode({ id }))))
@@ -684,7 +684,7 @@ test('a new service and its tasks get all they need in the entry that creates th
 test('only a lack of resources makes a new object wait; other errors reach the caller', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const allocator = manualLoop(allocatorLoop, env, store)
+  const allocator = manualLoop(createAllocatorLoop, env, store)
   await allocator.tick()
   const broken = {
     get Ports(): never {

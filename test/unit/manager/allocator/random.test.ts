@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { isInSubnet, parseIp, parseIpSubnet } from '../../../../src/model/networks/ip.js'
 import type { PortConfig, ServiceSpec, WithName } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -196,7 +196,7 @@ for (const seed of new Set([...seeds(2, 200), ...pastFaults])) {
         blacklistedCertificates: {},
       }),
     )
-    let runner = new LoopRunner(env, store, [allocatorLoop])
+    let runner = new LoopRunner(env, store, [createAllocatorLoop])
     runner.start()
     const run = async () => {
       for (let turn = 0; turn < 12; turn++) {
@@ -221,7 +221,7 @@ for (const seed of new Set([...seeds(2, 200), ...pastFaults])) {
         store.leadershipLost()
         await Promise.allSettled([...writes, stopped])
         log.held = false
-        runner = new LoopRunner(env, store, [allocatorLoop])
+        runner = new LoopRunner(env, store, [createAllocatorLoop])
         runner.start()
       }
       await Promise.allSettled(writes)
@@ -232,7 +232,7 @@ for (const seed of new Set([...seeds(2, 200), ...pastFaults])) {
       // A restarted allocator reads everything again, and must find nothing left to allocate.
       const before = handedOut(store.view)
       await runner.stop()
-      runner = new LoopRunner(env, store, [allocatorLoop])
+      runner = new LoopRunner(env, store, [createAllocatorLoop])
       runner.start()
       await run()
       assert.deepEqual(handedOut(store.view), before, `${context}: a new leader found more to do`)

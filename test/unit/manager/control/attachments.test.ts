@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { Attachments } from '../../../../src/manager/control/attachments.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { aNetwork, aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -11,7 +11,7 @@ import { assertFails, assertRpcFails } from './fixture.js'
 async function cluster() {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  new LoopRunner(env, store, [allocatorLoop]).start()
+  new LoopRunner(env, store, [createAllocatorLoop]).start()
   await store.update((tx) => {
     tx.create('nodes', newObject(aNode({ id: 'n1' })))
     const IPAM = { Config: [{ Subnet: '10.5.0.0/29' }] }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { findConfig, findSecret } from '../../../../src/manager/control/lookup.js'
 import { toEvent } from '../../../../src/manager/events/event.js'
 import { revisionLimit } from '../../../../src/manager/policy/revisions.js'
-import { retiredFilesLoop } from '../../../../src/manager/retired-files-loop.js'
+import { createRetiredFilesLoop } from '../../../../src/manager/retired-files-loop.js'
 import type { SecretSpec } from '../../../../src/model/spec/index.js'
 import { referencesOf } from '../../../../src/store/index-keys.js'
 import { manualLoop } from '../../../lib/fakes/manual-loop.js'
@@ -18,7 +18,7 @@ async function start(noun: 'Secret' | 'Config') {
   const shop = await Shop.open(`${kind}=zebra_key`)
   const { view } = shop.store
   const table = view[`${kind}s`]
-  const loop = manualLoop(retiredFilesLoop, shop.env, shop.store)
+  const loop = manualLoop(createRetiredFilesLoop, shop.env, shop.store)
   const find = (ref = Name) => (kind === 'secret' ? findSecret : findConfig)(view, ref)
   const textOf = (id: string) => atob(find(id).spec.Data ?? '')
   const web = () => view.services.by('name', 'shop_web')[0] ?? assert.fail()

@@ -8,7 +8,7 @@ import {
   parseCertificate,
   verifyChain,
 } from '../../../../src/ca/index.js'
-import { firstRoot, nextRootCa } from '../../../../src/manager/control/root-ca.js'
+import { firstRoot, planNextRootCa } from '../../../../src/manager/control/root-ca.js'
 import { membersInStore, type ControlContext } from '../../../../src/manager/control/context.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
@@ -42,7 +42,8 @@ function contextOf(root: Root): ControlContext {
   }
 }
 
-const next = (rootCa: RootCa, sent: CAConfig, root: Root = first) => nextRootCa(contextOf(root), rootCa, sent)
+const next = (rootCa: RootCa, sent: CAConfig, root: Root = first) =>
+  planNextRootCa(contextOf(root), rootCa, sent)
 const initial: RootCa = { ...first, lastForcedRotation: 0 }
 const external: RootCa = { certPem: first.certPem, lastForcedRotation: 0 }
 
@@ -169,7 +170,7 @@ test('an intermediate CA becomes the root', async () => {
   const { certPem, keyPem } = newIntermediate(rsa, 'swarm')
   const sent = { SigningCACert: certPem, SigningCAKey: keyPem }
   const context = contextOf(first)
-  assertCrossSigned(await nextRootCa(context, initial, sent))
+  assertCrossSigned(await planNextRootCa(context, initial, sent))
 })
 
 test('a rotation is refused if the current root may not sign a CA', async () => {

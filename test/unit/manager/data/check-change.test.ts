@@ -7,7 +7,7 @@ import type { Mount, ServiceSpec, WithName } from '../../../../src/model/spec/in
 import {
   listDroppedMounts,
   maxRemovedServices,
-  servicesWithData,
+  listServicesWithData,
 } from '../../../../src/manager/data/services.js'
 import { aTask } from '../orchestrator/builders.js'
 import { Fixture } from '../control/fixture.js'
@@ -173,12 +173,15 @@ test('the swarm remembers the image of a removed service until its data is forgo
   await fixture.removeStack()
   const { view } = fixture.store
   assert.deepEqual(
-    servicesWithData(view).map(({ spec, isRemoved }) => [spec.TaskTemplate?.ContainerSpec?.Image, isRemoved]),
+    listServicesWithData(view).map(({ spec, isRemoved }) => [
+      spec.TaskTemplate?.ContainerSpec?.Image,
+      isRemoved,
+    ]),
     [['postgres:latest', true]],
   )
   assert.doesNotMatch(JSON.stringify(view.removedServices.list()), /secret/)
   await fixture.control.forgetVolume({ name: 'data', node: undefined })
-  assert.deepEqual(servicesWithData(view), [])
+  assert.deepEqual(listServicesWithData(view), [])
   await (await fixture.run(service('other', volume('other')))).removeStack()
   assert.deepEqual(
     view.removedServices.list().map(({ id }) => id),

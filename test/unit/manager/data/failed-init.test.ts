@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ensureCopy, handOver } from '../../../../src/manager/data/copies.js'
 import { recordInit, runsInit } from '../../../../src/manager/data/failed-init.js'
-import { failedInitProblems } from '../../../../src/manager/problems/data.js'
+import { findFailedInitProblems } from '../../../../src/manager/problems/data.js'
 import type { MountMarker, DataMarker, TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -40,7 +40,7 @@ async function afterRestart() {
   }
   await report('first', TaskState.Failed, 'failed')
   await report('second', TaskState.Running)
-  return { store, report, hasProblem: () => failedInitProblems(store.view).length === 1 }
+  return { store, report, hasProblem: () => findFailedInitProblems(store.view).length === 1 }
 }
 
 test('the problem outlasts tasks and moves, and ends with an empty start or a restore', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
-import { idleDataLoop } from '../../../../src/manager/data/idle-loop.js'
+import { createIdleDataLoop } from '../../../../src/manager/data/idle-loop.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { manualLoop } from '../../../lib/fakes/manual-loop.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -10,7 +10,7 @@ test('a removed or unused volume leaves no timer behind', async () => {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   manualLoop(
-    idleDataLoop(async () => undefined),
+    createIdleDataLoop(async () => undefined),
     env,
     store,
   )

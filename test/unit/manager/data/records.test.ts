@@ -10,8 +10,8 @@ import {
   findReplicaCopy,
   ensureCopy,
   findLock,
-  hostnameOfCopy,
-  tasksUsing,
+  getCopyHostname,
+  listTasksUsing,
 } from '../../../../src/manager/data/copies.js'
 import {
   followsData,
@@ -75,17 +75,17 @@ test('a task uses a volume on its node from its assignment until it ends', async
   )
   const { view } = await aStore({ tasks })
   assert.deepEqual(
-    tasksUsing(view, data, 'a').map(({ id }) => id),
+    listTasksUsing(view, data, 'a').map(({ id }) => id),
     ['Assigned', 'Running'],
   )
-  assert.deepEqual(tasksUsing(view, data, 'b'), [])
+  assert.deepEqual(listTasksUsing(view, data, 'b'), [])
 })
 
 test('a copy on a node without a description is named by the node ID', async () => {
   const store = await aStore()
   await store.update((tx) => tx.update('nodes', 'a', { description: undefined }))
   const copy = await store.update((tx) => ensureCopy(tx, data, 'a'))
-  assert.equal(hostnameOfCopy(store.view, copy), 'a')
+  assert.equal(getCopyHostname(store.view, copy), 'a')
 })
 
 test('the ID of a copy is the same in every build', async () => {

@@ -1,8 +1,8 @@
 // Releases that look broken and work, and releases that look fine and are broken.
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { endpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { buildEndpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { Task, TaskStatus } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -40,7 +40,8 @@ async function openShop(t: TestContext, behaviours: Readonly<Record<string, Beha
     newest,
     begin,
     deploy: (...args: Parameters<typeof begin>) => begin(...args).then(shop.verdict),
-    reason: (name: string) => serviceState(h.store.view, shop.named(name), h.store.clock.nowMs()).reason,
+    reason: (name: string) =>
+      computeServiceState(h.store.view, shop.named(name), h.store.clock.nowMs()).reason,
     /** Amends the status of the newest task with this image, as its node would. */
     report(image: string, more: Partial<TaskStatus>) {
       const { id, status } = newest(image)
@@ -57,7 +58,7 @@ async function openShop(t: TestContext, behaviours: Readonly<Record<string, Beha
 
 function phaseOf(task: Task) {
   const network = { networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }
-  return endpointRow(task, network, aNode({ id: 'node001' }))?.phase
+  return buildEndpointRow(task, network, aNode({ id: 'node001' }))?.phase
 }
 
 for (const [kind, more, meanwhile] of [

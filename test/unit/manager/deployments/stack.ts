@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { authorizingControl } from '../../../../src/manager/access/index.js'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import type { ControlPart } from '../../../../src/manager/control/context.js'
 import { createControl } from '../../../../src/manager/control/index.js'
-import { lastWorkingDeployment, stackHistory } from '../../../../src/manager/control/stack-history.js'
-import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
+import { findLastWorkingDeployment, stackHistory } from '../../../../src/manager/control/stack-history.js'
+import { createDataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
-import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
+import { createDeploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
 import { hasAutoRollback } from '../../../../src/manager/deployments/service-verdict.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { listDeployments } from '../../../../src/manager/policy/deployments.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { ApiCaller } from '../../../../src/model/access/access.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { TaskStatus } from '../../../../src/model/objects.js'
@@ -54,13 +54,13 @@ export async function openStack(
   checks: readonly DeploymentCheck[] = [],
   parts: readonly ControlPart[] = [],
 ) {
-  const search = dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
+  const search = createDataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
   const loops = [
     ...orchestratorLoops,
     search,
-    allocatorLoop,
-    schedulerLoop,
-    deploymentLoop(fakeLogs, checks, parts),
+    createAllocatorLoop,
+    createSchedulerLoop,
+    createDeploymentLoop(fakeLogs, checks, parts),
   ]
   const h = new Harness({ loops, placement: false })
   t.after(() => h.stop())
@@ -109,7 +109,7 @@ export async function openStack(
   /** As `skep rollback`. */
   function rollBack(
     leaveData: readonly string[] = [],
-    rollbackTo = lastWorkingDeployment(h.store.view, 'shop'),
+    rollbackTo = findLastWorkingDeployment(h.store.view, 'shop'),
   ) {
     const { services, dependencies, composeServices, number } =
       history().find((one) => one.number === rollbackTo) ?? assert.fail('no deployment has worked')

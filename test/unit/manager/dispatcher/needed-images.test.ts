@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { neededImages } from '../../../../src/manager/dispatcher/needed-images.js'
+import { listNeededImages } from '../../../../src/manager/dispatcher/needed-images.js'
 import { imageKey } from '../../../../src/model/images/image-reference.js'
 import { keepRevision } from '../../../../src/manager/policy/revisions.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
@@ -21,7 +21,7 @@ test('a service needs its image, and the one before it even after it was scaled'
     })
   }
   const names = ['app:1', 'app:2', `docker.io/library/app@${digest}`, 'other'].map(imageKey)
-  assert.deepEqual(neededImages(store.view, names), names.slice(1, 3))
+  assert.deepEqual(listNeededImages(store.view, names), names.slice(1, 3))
 })
 
 test('a stack needs the images of its last two deployments, even of a service that it has dropped', async () => {
@@ -33,5 +33,5 @@ test('a stack needs the images of its last two deployments, even of a service th
       tx.create('deployments', { id: `shop.${number}`, stack: 'shop', number, setAtMs: 0, ...content })
     }
   })
-  assert.deepEqual(neededImages(store.view, names), names.slice(1))
+  assert.deepEqual(listNeededImages(store.view, names), names.slice(1))
 })

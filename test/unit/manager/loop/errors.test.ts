@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { recoveryMs } from '../../../../src/env/error-boundary.js'
 import { LoopRunner, type Loop } from '../../../../src/manager/loop/loop.js'
-import { loopProblem, loopProblems } from '../../../../src/manager/problems/loop-errors.js'
+import { loopProblem, findLoopProblems } from '../../../../src/manager/problems/loop-errors.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aCluster, aNode, aService, newObject } from '../../../lib/fakes/builders.js'
 import { memoryStore } from '../../../lib/fakes/memory-log.js'
@@ -32,7 +32,7 @@ async function setUp(hooks: Partial<Loop>) {
     await env.advanceAsync(delayMs)
     await settle()
     await env.advanceAsync(0)
-    return loopProblems(facts).map(({ text }) => text)
+    return findLoopProblems(facts).map(({ text }) => text)
   }
   return { store, runner, facts, problemsAfter }
 }

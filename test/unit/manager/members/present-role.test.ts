@@ -7,7 +7,7 @@ import {
   type Certificate,
   type NodeRole,
 } from '../../../../src/ca/index.js'
-import { findNodesWithNewRoles, presentRole } from '../../../../src/manager/members/present-role.js'
+import { findNodesWithNewRoles, getCurrentRole } from '../../../../src/manager/members/present-role.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import type { Node } from '../../../../src/model/objects.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -71,17 +71,17 @@ test("the lower of the stored role and the certificate's role applies, unless th
       role: shown === asWorker ? 'worker' : 'manager',
       clusterId: 'cluster1',
     } as const
-    assert.equal(presentRole(view, identity, shown && seen(shown)), expected, name)
+    assert.equal(getCurrentRole(view, identity, shown && seen(shown)), expected, name)
   }
 })
 
 test('a removed node has no role, even after its blacklist entry has expired', async () => {
   const identity = { nodeId: 'n', role: 'manager', clusterId: 'cluster1' } as const
   const { view } = await storeWith(undefined, ['n'])
-  assert.equal(presentRole(view, identity, seen(asManager)), undefined)
+  assert.equal(getCurrentRole(view, identity, seen(asManager)), undefined)
   const { view: later } = await storeWith(undefined)
   const expired = certificate('manager', -1000)
-  assert.equal(presentRole(later, identity, seen(expired)), undefined)
+  assert.equal(getCurrentRole(later, identity, seen(expired)), undefined)
 })
 
 test('a commit names the nodes whose role has changed', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { repeatable, noLeaderError } from '../../../../src/manager/leader-access.js'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
-import { resign, roleLoop } from '../../../../src/manager/members/role-manager.js'
+import { resign, createRoleLoop } from '../../../../src/manager/members/role-manager.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { clusterError, SwarmError } from '../../../../src/model/errors.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -22,7 +22,7 @@ async function newLeader(t: TestContext, active: boolean) {
       tx.create('nodes', newObject(aNode({ id, role: 'manager', spec: { Role: 'manager' } })))
   })
   const members = new ManagerMembers(raft, store)
-  const roles = new LoopRunner(env, store, [roleLoop(members, 'n1')])
+  const roles = new LoopRunner(env, store, [createRoleLoop(members, 'n1')])
   roles.start()
   t.after(() => roles.stop())
   return {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { roleLoop } from '../../../../src/manager/members/role-manager.js'
+import { createRoleLoop } from '../../../../src/manager/members/role-manager.js'
 import type { Role } from '../../../../src/model/objects.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -29,7 +29,7 @@ async function newRoles(
       })
     }
   })
-  const roles = new LoopRunner(env, store, [roleLoop(new ManagerMembers(raft, store), 'n1')])
+  const roles = new LoopRunner(env, store, [createRoleLoop(new ManagerMembers(raft, store), 'n1')])
   roles.start()
   t.after(() => roles.stop())
   await env.advanceAsync(100)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import { planRetry, serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { overlapLoop, type AskNode } from '../../../../src/manager/orchestrator/overlap/overlap-loop.js'
+import { planRetry, computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { createOverlapLoop, type AskNode } from '../../../../src/manager/orchestrator/overlap/overlap-loop.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -34,12 +34,12 @@ async function swarm(t: TestContext, room: number, { isServer = true, silentCall
       availableBytes: (room + 0.5 - started.filter(isGrown).length) * taskBytes,
     })
   }
-  const h: Harness = new Harness({ loops: [...orchestratorLoops, overlapLoop(ask)] })
+  const h: Harness = new Harness({ loops: [...orchestratorLoops, createOverlapLoop(ask)] })
   t.after(() => h.stop())
   await h.addNodes(nodes)
   h.behaviours.set('app:2', { listenMs: 3000 })
   h.behaviours.set('app:ends', { endsAfterMs: 1000, endState: TaskState.Complete })
-  const state = (id: string) => serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).state
+  const state = (id: string) => computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).state
   return {
     h,
     state,

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { nextRunMs } from '../../../../src/model/services/cron.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -36,7 +36,7 @@ async function scheduled(
     runs: () => [job().jobStatus?.iteration, job().cron?.lastRun?.result],
     running: () => h.tasks('backup').filter(({ status }) => status.state === TaskState.Running),
     nextMinute: () => (nextRunMs(job().cron?.handled ?? [], h.env.nowMs()) - midnightMs) / minuteMs,
-    state: () => serviceState(h.store.view, job(), h.store.clock.nowMs()),
+    state: () => computeServiceState(h.store.view, job(), h.store.clock.nowMs()),
     /** Leaves the swarm without control loops until the given minute. */
     outageUntil: async (minute: number) => {
       h.loops = []
@@ -192,7 +192,10 @@ for (const Mode of [{ ReplicatedJob: {} }, { GlobalJob: {} }]) {
       succeeds(),
       {},
       { Mode, TaskTemplate: { Resources } },
-      new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false }),
+      new Harness({
+        loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+        placement: false,
+      }),
     )
     await untilMinute(11)
     assert.equal(state().state, 'pending')

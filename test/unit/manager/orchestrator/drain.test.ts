@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec, TaskSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { explainTask, createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 
 const { Running, Shutdown } = TaskState
@@ -96,7 +96,10 @@ for (const [obstacle, spec] of Object.entries<ServiceSpec>({
 })) {
   test(`a drain empties its node although ${obstacle} leaves no other, and the status says so`, async () => {
     for (const Order of ['stop-first', 'start-first']) {
-      const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+      const h = new Harness({
+        loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+        placement: false,
+      })
       await h.addNodes(3)
       const id = await h.createService(
         replicated('web', 3, { ...spec, UpdateConfig: { Parallelism: 1, Order } }),
@@ -106,7 +109,7 @@ for (const [obstacle, spec] of Object.entries<ServiceSpec>({
       await h.setAvailability('node001', 'drain')
       await h.run(2000)
       assert.deepEqual(h.running(id), others)
-      const { state, reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
+      const { state, reason } = computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs())
       assert.match(`${state}: ${reason}`, /^pending: web.\d: no suitable node/)
       await h.setAvailability('node001', 'active')
       await h.until('back', () => h.running(id).length === 3 && h.live(id).length === 3)
@@ -168,7 +171,7 @@ test('a task with the restart condition none does not run again after it has los
         event,
       )
       assert.match(
-        serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
+        computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
         /had to leave its node/,
       )
       await h.stop()

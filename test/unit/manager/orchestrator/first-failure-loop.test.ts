@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { firstFailureLoop } from '../../../../src/manager/orchestrator/first-failure-loop.js'
+import { createFirstFailureLoop } from '../../../../src/manager/orchestrator/first-failure-loop.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { replicated } from '../../../sim/orchestrator/harness.js'
 import { releaseHarness } from '../../../sim/orchestrator/releases.js'
@@ -9,7 +9,7 @@ for (const isLost of [false, true])
   test(`the leader ${isLost ? 'leaves the log of a lost' : 'reads the log of a crashed'} container`, async (t) => {
     const asked: string[] = []
     const h = releaseHarness(1, [
-      firstFailureLoop(async function* ({ taskIds }) {
+      createFirstFailureLoop(async function* ({ taskIds }) {
         asked.push(...taskIds)
         const source = { nodeId: '', serviceId: '', taskId: '', stream: 'stdout', attrs: {} } as const
         yield {

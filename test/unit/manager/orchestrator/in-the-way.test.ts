@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { latestClusterVersion } from '../../../../src/model/cluster/cluster-version.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import type { Mount, Resources, ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { fitsAsReplacement, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { fitsAsReplacement, createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { csiVolume } from '../../../lib/fakes/fake-csi-plugin.js'
@@ -15,7 +15,7 @@ import { aNode, aService, aTask } from './builders.js'
 
 /** Updates a start-first service with one replica on one node, using the real allocator and scheduler. */
 async function updated(template: TaskSpec, more: ServiceSpec = {}) {
-  const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+  const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
   const h = new Harness({ loops, placement: false })
   const [node = ''] = await h.addNodes(1)
   await h.updateNode(node, {
@@ -84,7 +84,7 @@ test('a start-first update does not stop the old task if that would not help', a
     { Labels: { 'skep.anti-affinity': 'db' } },
   ]
   for (const change of changes) {
-    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+    const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
     const h = new Harness({ loops, placement: false })
     const [node = ''] = await h.addNodes(1)
     await h.updateNode(node, { description: { Engine: { Plugins: [] } } })
@@ -194,7 +194,10 @@ test('two tasks conflict only over the same host port and protocol', () => {
 
 /** Runs a start-first service with a cluster volume on one of two nodes. No plugin runs, so the volume never moves. */
 async function withClusterVolume(AccessMode: { Scope: string; Sharing: string }) {
-  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+  const h = new Harness({
+    loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+    placement: false,
+  })
   await h.write((tx) => {
     const spec = { ...csiVolume.spec, AccessMode, Availability: 'active' }
     tx.create('volumes', { id: 'v', spec, info: csiVolume.info })

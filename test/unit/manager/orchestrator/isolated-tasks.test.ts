@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, replicated } from '../../../sim/orchestrator/harness.js'
 
 /** A service on two nodes without a data path. Tasks take a second to start. */
@@ -117,7 +117,7 @@ test('isolated tasks keep running while their node cannot run new ones with thei
 test('an old task stops first if its successor needs its host port', async () => {
   const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
   const spec = { ...replicated('web', 2), EndpointSpec: { Ports: [port] } }
-  const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+  const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop]
   const h = new Harness({ loops, placement: false })
   const { id, a, b, connect, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec, h)
   await connect(a)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { oneOffSpec } from '../../../../src/model/services/one-off.js'
 import type { RestartPolicy, ServiceMode } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { jobLoop } from '../../../../src/manager/orchestrator/jobs/job-loop.js'
+import { createJobLoop } from '../../../../src/manager/orchestrator/jobs/job-loop.js'
 import { planJob } from '../../../../src/manager/orchestrator/jobs/plan.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { newObject } from '../../../lib/fakes/builders.js'
@@ -251,7 +251,7 @@ test('a job is checked again when one of its tasks ends or is removed, not for e
   await store.update((tx) => {
     tx.create('services', newObject(aService({ Mode }, { jobStatus: firstRun })))
   })
-  const loop = manualLoop(jobLoop, env, store)
+  const loop = manualLoop(createJobLoop, env, store)
   const { signal } = new AbortController()
   const tasks = () => store.view.tasks.list()
   const change = async (fn: (tx: Tx) => void) => {

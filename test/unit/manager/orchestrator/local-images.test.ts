@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { Node } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { recordImages, setPresence } from '../../../../src/manager/policy/local-images.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { Harness } from '../../../sim/orchestrator/harness.js'
@@ -35,7 +35,10 @@ const nodes: readonly Node[] = [
 
 /** Runs the first image. Only node a has the second one. */
 async function deployed() {
-  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+  const h = new Harness({
+    loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+    placement: false,
+  })
   await h.write((tx) => {
     for (const node of nodes) tx.create('nodes', newObject(node))
     recordImages(
@@ -61,7 +64,7 @@ test('updates and rollbacks stop no task while the image travels, and the status
     await h.run(10_000)
     assert.deepEqual(runs(from), tasks)
     assert.equal(h.service(id).updateStatus?.state, during)
-    const { reason } = serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
+    const { reason } = computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs())
     assert.match(
       reason,
       /^4 replicas left to (update|roll back); waits for its image to reach b \(disk full\)$/,

@@ -3,16 +3,16 @@ import { test, type TestContext } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
 import type { ServiceAction } from '../../../../src/manager/control/interface.js'
 import { changeService } from '../../../../src/manager/control/services/update.js'
-import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
+import { createDataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import { awaitsFirstTask } from '../../../../src/manager/orchestrator/status/stage.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
-import { serviceProblems } from '../../../../src/manager/problems/services.js'
+import { findServiceProblems } from '../../../../src/manager/problems/services.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { isRunning } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { recentSpecs } from '../../../../src/manager/policy/revisions.js'
+import { listRecentSpecs } from '../../../../src/manager/policy/revisions.js'
 import { encodeService } from '../../../../src/routes/convert/service.js'
 import { replicated, second, withImage, type Behaviour } from '../../../sim/orchestrator/harness.js'
 import { imageOf, release, releaseHarness, scaledTo } from '../../../sim/orchestrator/releases.js'
@@ -26,7 +26,7 @@ async function start(
   report: Behaviour = { localMounts: [0] },
 ) {
   const h = releaseHarness(1, [
-    dataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false }))),
+    createDataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false }))),
   ])
   t.after(async () => {
     await h.stop()
@@ -154,7 +154,10 @@ test('a slot returns after a task that could not start, but not once a newer one
   const s = await start(t, 1, withData)
   await s.release('no-user')
   const { view, clock } = s.h.store
-  assert.match(serviceState(view, s.h.service(s.id), clock.nowMs()).reason, /; web.1 could not start on node/)
+  assert.match(
+    computeServiceState(view, s.h.service(s.id), clock.nowMs()).reason,
+    /; web.1 could not start on node/,
+  )
   assert.deepEqual(s.serving(), old(1))
   await s.release('exits')
   await s.release('missing')
@@ -449,7 +452,7 @@ test('a release that holds a slot keeps its secret, network, image, port and log
     await Promise.all([assert.rejects(remove, /in use/), h.run(5)])
   await update({ ...spec, TaskTemplate: { ContainerSpec: { Image: 'no-user' } } }, 'fourth')
   assert.ok(
-    recentSpecs(h.store.view).some(({ TaskTemplate }) => TaskTemplate?.ContainerSpec?.Image === 'app:2'),
+    listRecentSpecs(h.store.view).some(({ TaskTemplate }) => TaskTemplate?.ContainerSpec?.Image === 'app:2'),
   )
   await s.crash()
   const healed = h.running(id).find((task) => imageOf(task) === 'app:2')
@@ -645,10 +648,13 @@ test('a start-first update in a full subnet waits with its reason', async (t) =>
   const { h, id, ...s } = await startInFullSubnet(t, 2, 'start-first')
   await s.release('app:2')
   assert.deepEqual(s.serving(), old(2))
-  assert.match(serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
+  assert.match(computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
   const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
   const facts = leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)
-  assert.match(serviceProblems(facts, h.service(id))[0]?.remedies[0]?.text ?? '', /scale one of the services/)
+  assert.match(
+    findServiceProblems(facts, h.service(id))[0]?.remedies[0]?.text ?? '',
+    /scale one of the services/,
+  )
   await s.act(h.updateService(s.neighbour, scaledTo(0)))
   assert.equal(s.state(), 'completed')
 })

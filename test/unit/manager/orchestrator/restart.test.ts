@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { RestartPolicy } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { planSlot } from '../../../../src/manager/orchestrator/plan-slot.js'
-import { nextRestart, shouldRestart } from '../../../../src/manager/orchestrator/restart-policy.js'
+import { planNextRestart, shouldRestart } from '../../../../src/manager/orchestrator/restart-policy.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask, inOrder } from './builders.js'
 
@@ -58,15 +58,15 @@ test('attempts are counted for each spec version', () => {
   const service = withPolicy({ MaxAttempts: 2 })
   const restart = { attempts: 2, quickFailures: 2 }
   const old = aTask(service, { state: Failed, restart, specVersion: 3 })
-  assert.equal(nextRestart({ ...service, specVersion: 4 }, old, 0, 0, false).restart.attempts, 1)
-  assert.equal(nextRestart({ ...service, specVersion: 3 }, old, 0, 0, false).restart.attempts, 3)
+  assert.equal(planNextRestart({ ...service, specVersion: 4 }, old, 0, 0, false).restart.attempts, 1)
+  assert.equal(planNextRestart({ ...service, specVersion: 3 }, old, 0, 0, false).restart.attempts, 3)
 })
 
 test('the delay stays the same, however often and in whatever way tasks end', () => {
   const service = withPolicy({ Delay: 5 * second })
   const delay = (quickFailures: number, ranMs: number, state: TaskState = Failed) => {
     const task = aTask(service, { state, restart: { attempts: 9, quickFailures } })
-    return nextRestart(service, task, ranMs, 0, false)
+    return planNextRestart(service, task, ranMs, 0, false)
   }
   for (const state of [Failed, Complete, Rejected]) assert.equal(delay(20, 100, state).delayMs, 5000)
   const stable = delay(8, 61_000)
@@ -77,8 +77,8 @@ test('a young task that a power failure ends does not count as a crash', () => {
   const service = withPolicy({})
   const crashed = aTask(service, { state: Failed })
   const lost = { ...crashed, status: { ...crashed.status, failure: 'lost' as const } }
-  assert.equal(nextRestart(service, crashed, 100, 0, false).restart.quickFailures, 1)
-  assert.equal(nextRestart(service, lost, 100, 0, false).restart.quickFailures, 0)
+  assert.equal(planNextRestart(service, crashed, 100, 0, false).restart.quickFailures, 1)
+  assert.equal(planNextRestart(service, lost, 100, 0, false).restart.quickFailures, 0)
 })
 
 test('the successor is placed and prepared during the delay, and starts after it', async () => {

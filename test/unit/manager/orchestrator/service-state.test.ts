@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import type { Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, ms, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask } from './builders.js'
@@ -15,7 +15,7 @@ async function withService(spec: ServiceSpec) {
   h.behaviours.set('app:crashes', { endsAfterMs: 1000 })
   h.behaviours.set('app:ends', { endsAfterMs: 1000, endState: TaskState.Complete })
   const id = await h.createService(spec)
-  const now = () => serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
+  const now = () => computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs())
   const becomes = async (state: string) => {
     await h.until(state, () => now().state === state)
     return now()
@@ -314,7 +314,7 @@ test('the reason explains in one sentence what the tasks wait for, or why they f
     tables.nodes.set('node1', aNode('node1', { description: { Hostname: 'host' } }))
     tables.nodes.set('node2', aNode('node2'))
     for (const task of tasks) tables.tasks.set(task.id, task)
-    return serviceState(tables, service, 100_000).reason
+    return computeServiceState(tables, service, 100_000).reason
   }
   assert.equal(reason(web), 'tasks are about to be created')
   assert.equal(reason({ ...web, waitsFor: 'waits for db' }), 'waits for db')

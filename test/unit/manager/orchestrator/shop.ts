@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { createControl } from '../../../../src/manager/control/index.js'
-import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
+import { createDeploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import { findStage } from '../../../../src/manager/orchestrator/status/stage.js'
-import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { explainTask, createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { fakeLogs } from '../../../lib/fakes/logs.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
 
-const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop, deploymentLoop(fakeLogs)]
+const loops = [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop, createDeploymentLoop(fakeLogs)]
 
 /** A stack in which `web` waits for `db`, on one node. Images are `db:VERSION` and `web:VERSION`. */
 export class Shop {
@@ -92,7 +92,7 @@ export class Shop {
   }
 
   state(name: string) {
-    return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
+    return computeServiceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
   }
 
   /** Returns the sequence of stages that a service has during `forMs`. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { mayRun } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -11,7 +11,10 @@ import { Harness, replicated, withImage } from '../../../sim/orchestrator/harnes
 
 /** Runs one task on the only node, with the real allocator and scheduler. */
 async function running(more: ServiceSpec = {}, template: TaskSpec = {}) {
-  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+  const h = new Harness({
+    loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+    placement: false,
+  })
   const [node = ''] = await h.addNodes(1)
   await h.updateNode(node, { description: { Hostname: 'a', Resources: { MemoryBytes: 100, NanoCPUs: 100 } } })
   h.behaviours.set('typo:1', { refuses: 'rejected' })
@@ -26,7 +29,7 @@ async function running(more: ServiceSpec = {}, template: TaskSpec = {}) {
     node,
     old,
     runsOld: () => h.running(id).some((task) => task.id === old),
-    reason: () => serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
+    reason: () => computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
   }
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeTask } from '../../../../src/routes/convert/task.js'
 import type { TaskResponse } from '../../../../src/routes/schema/types.js'
-import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import type { PortFault } from '../../../../src/model/objects.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -66,7 +66,7 @@ test('the status still names the waiting task after the rollback', async () => {
   await h.run(11 * minuteMs)
   assert.equal(state(), 'rollback_completed')
   assert.match(
-    serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
+    computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason,
     /^the update to revision 2 failed and was rolled back after 10m without progress: web\.\d is starting on node001$/,
   )
   await h.stop()
@@ -129,7 +129,7 @@ async function updatedToDeaf(portFault: PortFault, { didListen = true } = {}) {
   h.behaviours.set('app:2', { listenMs: dayMs })
   await h.updateService(id, withImage('app:2'))
   await report('app:2')
-  return { h, images, state: () => serviceState(h.store.view, h.service(id), h.store.clock.nowMs()) }
+  return { h, images, state: () => computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()) }
 }
 
 test('an update keeps the old task and waits, if connections do not reach the new one', async () => {

@@ -4,8 +4,8 @@ import type { Volume } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   withUnusedReleased,
-  tasksToStop,
-  volumeEnforcer,
+  listTasksToStop,
+  createVolumeEnforcer,
 } from '../../../../src/manager/orchestrator/enforcer/volume-enforcer.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -45,9 +45,9 @@ test('tasks leave a volume that is being drained, unless they have ended', () =>
     user('b', 'n', TaskState.Failed),
     { ...user('c', 'n'), desiredState: TaskState.Shutdown },
   ]
-  assert.deepEqual(tasksToStop(aVolume(), tasks), [])
+  assert.deepEqual(listTasksToStop(aVolume(), tasks), [])
   const drained = aVolume({ spec: { ...aVolume().spec, Availability: 'drain' } })
-  assert.deepEqual(tasksToStop(drained, tasks), ['a'])
+  assert.deepEqual(listTasksToStop(drained, tasks), ['a'])
 })
 
 test('a volume is unpublished from a node when no task uses it there', () => {
@@ -77,7 +77,7 @@ test('the loop stops the tasks with a lasting reason, and frees the volume once 
     tx.create('volumes', newObject(aVolume({ publishStatus: [status('n', 'pending-publish')] })))
     tx.create('tasks', newObject(user('a', 'n')))
   })
-  const runner = new LoopRunner(env, store, [volumeEnforcer])
+  const runner = new LoopRunner(env, store, [createVolumeEnforcer])
   runner.start()
   await run()
   assert.equal(store.view.tasks.get('a')?.desiredState, TaskState.Running)
@@ -101,7 +101,7 @@ test('the loop stops the tasks with a lasting reason, and frees the volume once 
 test('changes that affect no volume are ignored', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
-  const loop = manualLoop(volumeEnforcer, env, store)
+  const loop = manualLoop(createVolumeEnforcer, env, store)
   await store.update((tx) => tx.create('tasks', newObject(aTask({ id: 'without' }))))
   assert.equal(loop.hasWork, false)
   await store.update((tx) => tx.create('volumes', newObject(aVolume())))

@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
+import { createAllocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 
 /** Starts a service with room for only some of its replicas, using the real allocator and scheduler. */
 async function crowded(nodes: number, template: TaskSpec, more: ServiceSpec = {}, replicas = 3, room = 2) {
-  const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
+  const h = new Harness({
+    loops: [...orchestratorLoops, createAllocatorLoop, createSchedulerLoop],
+    placement: false,
+  })
   for (const id of await h.addNodes(nodes)) {
     const GenericResources = [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 2 } }]
     const Resources = { MemoryBytes: 24, NanoCPUs: 100, GenericResources }

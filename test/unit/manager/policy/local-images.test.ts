@@ -4,7 +4,7 @@ import { getHostname, type Node, type Task } from '../../../../src/model/objects
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   acceptsImageCalls,
-  imageWaitText,
+  describeImageWait,
   recordImages,
   setPresence,
 } from '../../../../src/manager/policy/local-images.js'
@@ -71,10 +71,10 @@ test('an update waits for the nodes that keep running the service and lack its i
     aNode({ id: 'drained', spec: { Availability: 'drain' } }),
     aNode({ id: 'arm', description: { Platform: { ...platform, Architecture: 'aarch64' } } }),
   ]
-  assert.equal(imageWaitText((await aStore(others)).view, service), undefined)
+  assert.equal(describeImageWait((await aStore(others)).view, service), undefined)
   const three = [aNode({ id: 'a' }), aNode({ id: 'b', ...inState('unknown') }), aNode({ id: 'c' })]
   const store = await aStore([...others, ...three])
-  assert.equal(imageWaitText(store.view, service), 'waits for its image to reach a, b, c')
+  assert.equal(describeImageWait(store.view, service), 'waits for its image to reach a, b, c')
   await store.update((tx) => {
     tx.create('nodes', newObject(aNode({ id: '0', description: { Hostname: 'z', Platform: platform } })))
     tx.update('localImages', digest, {
@@ -84,10 +84,10 @@ test('an update waits for the nodes that keep running the service and lack its i
     tx.create('tasks', newObject(aTask({ id: 'z', nodeId: '0', serviceId: 'web', status: running })))
   })
   assert.equal(
-    imageWaitText(store.view, service),
+    describeImageWait(store.view, service),
     'waits for its image to reach a (1 KiB of 2 KiB), b (disk full), c (unpacking) and 1 more',
   )
-  assert.equal(imageWaitText(store.view, aService({ id: 'web' })), undefined)
+  assert.equal(describeImageWait(store.view, aService({ id: 'web' })), undefined)
 })
 
 test('a service waits for its image only while a task runs another one', async () => {
@@ -97,15 +97,15 @@ test('a service waits for its image only while a task runs another one', async (
     { spec: { ContainerSpec }, serviceAnnotations: { name: 'web', labels: Labels } },
   ]
   for (const task of tasks)
-    assert.equal(imageWaitText((await aStore([aNode({ id: 'a' })], task)).view, service), undefined)
+    assert.equal(describeImageWait((await aStore([aNode({ id: 'a' })], task)).view, service), undefined)
 })
 
 test('an update that starts first waits only for an image that no node can supply', async () => {
   const store = await aStore([aNode({ id: 'excluded' })])
   const startsFirst = { ...service, spec: { ...service.spec, UpdateConfig: { Order: 'start-first' } } }
-  assert.equal(imageWaitText((await aStore([aNode({ id: 'a' })])).view, startsFirst), undefined)
+  assert.equal(describeImageWait((await aStore([aNode({ id: 'a' })])).view, startsFirst), undefined)
   await store.update((tx) => tx.update('nodes', 'builder', inState('down')))
-  assert.equal(imageWaitText(store.view, startsFirst), 'waits for its image to reach excluded')
+  assert.equal(describeImageWait(store.view, startsFirst), 'waits for its image to reach excluded')
 })
 
 test('a node that has not described itself is named by its ID', () => {

@@ -4,7 +4,7 @@ import type { Node, Task } from '../../../../src/model/objects.js'
 import type { TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
-import { failingFilter } from '../../../../src/manager/scheduler/filters/index.js'
+import { findFailingFilter } from '../../../../src/manager/scheduler/filters/index.js'
 import { NodeSet } from '../../../../src/manager/scheduler/node-set.js'
 import type { NodeInfo } from '../../../../src/manager/scheduler/node-info.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
@@ -204,7 +204,7 @@ function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
     const requirements = getRequirements(task, facts)
     const candidates =
       task.nodeId === undefined ? [...set.nodes()] : [set.get(task.nodeId)].flatMap((s) => s ?? [])
-    const fitting = candidates.filter((state) => failingFilter(state, requirements) === undefined)
+    const fitting = candidates.filter((state) => findFailingFilter(state, requirements) === undefined)
     assert.deepEqual(
       fitting.map(({ node }) => node.id),
       [],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { rebalancerLoop } from '../../../../src/manager/scheduler/index.js'
+import { createRebalancerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aNode, aService, newObject } from '../../../lib/fakes/builders.js'
 import { runningTask, startLoop } from './fixture.js'
@@ -17,7 +17,7 @@ function web(fields: Partial<Service> = {}, labels: Readonly<Record<string, stri
 
 /** Starts the rebalancer with four tasks on one of two nodes. */
 function uneven(service: Service) {
-  return startLoop(rebalancerLoop, {
+  return startLoop(createRebalancerLoop, {
     nodes: [aNode({ id: 'n1' }), aNode({ id: 'n2' })],
     services: [service],
     tasks: ['a', 'b', 'c', 'd'].map((id, at) => runningTask(id, 'n1', { slot: at + 1 })),
@@ -145,7 +145,7 @@ test('four services move at the same time, and the others follow', async () => {
   const services = Array.from({ length: 6 }, (_, at) =>
     aService({ ...asked, id: `s${at}`, spec: { ...asked.spec, Name: `s${at}` } }),
   )
-  const { store, run } = await startLoop(rebalancerLoop, {
+  const { store, run } = await startLoop(createRebalancerLoop, {
     nodes: [aNode({ id: 'n1' }), aNode({ id: 'n2' })],
     services,
     tasks: services.flatMap(({ id }) =>

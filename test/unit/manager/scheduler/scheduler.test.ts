@@ -2,13 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { schedulerLoop } from '../../../../src/manager/scheduler/scheduler.js'
+import { createSchedulerLoop } from '../../../../src/manager/scheduler/scheduler.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { startLoop } from './fixture.js'
 
 const service = aService({ id: 's' })
 
-const running = (nodes: readonly Node[], tasks: readonly Task[]) => startLoop(schedulerLoop, { nodes, tasks })
+const running = (nodes: readonly Node[], tasks: readonly Task[]) =>
+  startLoop(createSchedulerLoop, { nodes, tasks })
 
 const tasksOf = (...ids: string[]) =>
   ids.map((id, at) =>
@@ -69,7 +70,7 @@ test('a task that is shut down while it waits for a node ends, and its error is 
 
 test('tasks of a service that waits for another one get no node until it may continue', async () => {
   const waiting = aService({ id: 's', waitsFor: 'waits for db' })
-  const { store, run } = await startLoop(schedulerLoop, {
+  const { store, run } = await startLoop(createSchedulerLoop, {
     nodes: [aNode({ id: 'n1' })],
     services: [waiting],
     tasks: tasksOf('a'),
@@ -89,7 +90,7 @@ test('tasks of a service that waits for another one get no node until it may con
 
 test('an uncommitted placement keeps its resources when its service starts to wait for a dependency', async () => {
   const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
-  const { store, log, run } = await startLoop(schedulerLoop, {
+  const { store, log, run } = await startLoop(createSchedulerLoop, {
     nodes: [aNode({ id: 'n1' })],
     services: [service],
     tasks: [aTask({ id: 'a', serviceId: 's', spec })],

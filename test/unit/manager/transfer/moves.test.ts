@@ -13,7 +13,7 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
 import { findCopy, ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
+import { createVolumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { DrainPlanner } from '../../../../src/routes/drain-plan.js'
 import { hostFiles, simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -29,7 +29,7 @@ async function setUp(t: TestContext) {
   const control = createControl(env, store)
   const directory = mkdtempSync(join(tmpdir(), 'skep-moves-'))
   const [a, b] = [new DirectoryNode(env, join(directory, 'a')), new DirectoryNode(env, join(directory, 'b'))]
-  const mover = volumeMoverLoop(listNodeObstacles, (nodeId) => (nodeId === 'a' ? a : b).callee)
+  const mover = createVolumeMoverLoop(listNodeObstacles, (nodeId) => (nodeId === 'a' ? a : b).callee)
   let leader: LoopRunner | undefined
   const changeLeader = async () => {
     await leader?.stop()

@@ -16,7 +16,7 @@ import {
 import { createControl } from '../../../../src/manager/control/index.js'
 import { CaServer } from '../../../../src/manager/ca/ca-server.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { rootRotationLoop } from '../../../../src/manager/ca/root-rotation.js'
+import { createRootRotationLoop } from '../../../../src/manager/ca/root-rotation.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import { clusterError } from '../../../../src/model/errors.js'
 import type { SwarmSpec } from '../../../../src/model/spec/index.js'
@@ -211,7 +211,7 @@ test('a node whose certificate expired while it was away gets a new one, unless 
 
 test('a new root reaches all nodes, and the rotation ends when the last of them has come back', async () => {
   const { env, store, nodes, cluster, update } = await newSwarm(seed, 80)
-  const rotation = new LoopRunner(env, store, [rootRotationLoop])
+  const rotation = new LoopRunner(env, store, [createRootRotationLoop])
   rotation.start()
   const [first] = nodes
   const away = nodes.at(-1)
@@ -255,7 +255,7 @@ test('a new root reaches all nodes, and the rotation ends when the last of them 
 
 test('one rotation after the other waits for no retry timer', async () => {
   const { env, store, nodes, cluster, update } = await newSwarm(seed, 3)
-  const rotation = new LoopRunner(env, store, [rootRotationLoop])
+  const rotation = new LoopRunner(env, store, [createRootRotationLoop])
   rotation.start()
   const [slow] = nodes
   assert.ok(slow)
@@ -273,7 +273,7 @@ test('one rotation after the other waits for no retry timer', async () => {
 
 test('a cancelled rotation returns the nodes to the former root', async () => {
   const { env, store, nodes, cluster, update } = await newSwarm(seed, 4)
-  const rotation = new LoopRunner(env, store, [rootRotationLoop])
+  const rotation = new LoopRunner(env, store, [createRootRotationLoop])
   rotation.start()
   const away = nodes.at(-1)
   assert.ok(away)

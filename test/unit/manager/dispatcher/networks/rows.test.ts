@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  endpointRow,
-  networkRow,
-  nodeRow,
-  serviceRow,
+  buildEndpointRow,
+  buildNetworkRow,
+  buildNodeRow,
+  buildServiceRow,
 } from '../../../../../src/manager/dispatcher/networks/rows.js'
 import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src/model/objects.js'
 import { proxyNetwork } from '../../../../../src/model/services/sites.js'
@@ -15,7 +15,7 @@ import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
 test('an overlay network has a row once it has its addresses', () => {
   const Options = { encrypted: '', 'com.docker.network.driver.mtu': '1400' }
-  assert.deepEqual(networkRow(overlay('net', 1, { Internal: true, Options })), {
+  assert.deepEqual(buildNetworkRow(overlay('net', 1, { Internal: true, Options })), {
     id: 'net',
     name: 'net',
     vxlanId: 4097,
@@ -25,14 +25,20 @@ test('an overlay network has a row once it has its addresses', () => {
     encrypted: true,
     mtu: 1400,
   })
-  assert.equal(networkRow(aNetwork({ id: 'new' })), undefined)
-  assert.equal(networkRow(aNetwork({ id: 'host', driverState: { name: 'host', options: {} } })), undefined)
-  assert.equal(networkRow(aNetwork({ id: 'n', driverState: { name: 'overlay', options: {} } })), undefined)
-  assert.equal(networkRow(overlay('n', 1, { Labels: { [predefinedNetworkLabel]: 'true' } })), undefined)
+  assert.equal(buildNetworkRow(aNetwork({ id: 'new' })), undefined)
+  assert.equal(
+    buildNetworkRow(aNetwork({ id: 'host', driverState: { name: 'host', options: {} } })),
+    undefined,
+  )
+  assert.equal(
+    buildNetworkRow(aNetwork({ id: 'n', driverState: { name: 'overlay', options: {} } })),
+    undefined,
+  )
+  assert.equal(buildNetworkRow(overlay('n', 1, { Labels: { [predefinedNetworkLabel]: 'true' } })), undefined)
 })
 
 test("a node's row has its reported address, or else the address that managers see", () => {
-  const addr = (fields: Partial<Node>) => nodeRow(nodeWithDataPath('n1', 1, fields))?.addr
+  const addr = (fields: Partial<Node>) => buildNodeRow(nodeWithDataPath('n1', 1, fields))?.addr
   assert.equal(addr({}), '192.0.2.1')
   assert.equal(addr({ dataPath: { addr: '198.51.100.1' } }), '198.51.100.1')
   const status = { state: 'ready' as const, message: '', addr: '127.0.0.1' }
@@ -44,26 +50,29 @@ test("a node's row has its reported address, or else the address that managers s
 })
 
 test('a node that cannot carry traffic has no row', () => {
-  assert.equal(nodeRow(aNode({ id: 'old', index: 1 })), undefined)
-  assert.equal(nodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', problem: 'no nft' } })), undefined)
-  const { index: _none, ...unnumbered } = nodeWithDataPath('n1', 1)
-  assert.equal(nodeRow(unnumbered), undefined)
-  assert.equal(nodeRow(nodeWithDataPath('n1', 1, { witness: true })), undefined)
+  assert.equal(buildNodeRow(aNode({ id: 'old', index: 1 })), undefined)
   assert.equal(
-    nodeRow(nodeWithDataPath('n1', 1, { status: { state: 'ready', message: '', addr: '' } })),
+    buildNodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', problem: 'no nft' } })),
+    undefined,
+  )
+  const { index: _none, ...unnumbered } = nodeWithDataPath('n1', 1)
+  assert.equal(buildNodeRow(unnumbered), undefined)
+  assert.equal(buildNodeRow(nodeWithDataPath('n1', 1, { witness: true })), undefined)
+  assert.equal(
+    buildNodeRow(nodeWithDataPath('n1', 1, { status: { state: 'ready', message: '', addr: '' } })),
     undefined,
   )
 })
 
 test("a node's row includes its keys and additional addresses", () => {
   const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
-  assert.deepEqual(nodeRow(nodeWithDataPath('n1', 1)), known)
+  assert.deepEqual(buildNodeRow(nodeWithDataPath('n1', 1)), known)
   const more = {
     ipv6: true as const,
     publicKey: `${'k'.padEnd(43, 'A')}=`,
     simulated: true as const,
   }
-  assert.deepEqual(nodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', ...more } })), {
+  assert.deepEqual(buildNodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', ...more } })), {
     ...known,
     ...more,
   })
@@ -73,7 +82,7 @@ const [attachment] = runs('t', 'n1', ['net']).networks
 
 function serving(fields: Partial<Task>, node?: Node): boolean | undefined {
   assert.ok(attachment !== undefined)
-  return endpointRow(runs('t', 'n1', ['net'], fields), attachment, node)?.serving
+  return buildEndpointRow(runs('t', 'n1', ['net'], fields), attachment, node)?.serving
 }
 
 test('a container serves while it runs, listens and is meant to run, and its node is up', () => {
@@ -112,22 +121,22 @@ test("a container's DNS names are its name, its ID and its hostname", () => {
   const status = { state: TaskState.Running, timestampMs: 0, message: '', container }
   const spec = { ContainerSpec: { Hostname: '{{.Service.Name}}-{{.Task.Slot}}.{{.Node.Hostname}}' } }
   const task = runs('t', 'n1', ['net'], { status, spec, slot: 3 })
-  const { names } = endpointRow(task, attachment, nodeWithDataPath('n1', 1)) ?? {}
+  const { names } = buildEndpointRow(task, attachment, nodeWithDataPath('n1', 1)) ?? {}
   assert.deepEqual(names, ['web.3.t', 'abcdef012345', 'web-3.n1'])
 })
 
 test('a standalone container supplies its own DNS names', () => {
   const place = { networkId: 'net', addresses: ['10.0.1.7/24'], aliases: ['tool'] }
   const spec = { NetworkAttachmentSpec: { ContainerID: 'c' } }
-  assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), place, undefined)?.names, ['tool'])
-  assert.equal(endpointRow(runs('t', 'n1', ['net']), { ...place, addresses: [] }, undefined), undefined)
+  assert.deepEqual(buildEndpointRow(runs('t', 'n1', ['net'], { spec }), place, undefined)?.names, ['tool'])
+  assert.equal(buildEndpointRow(runs('t', 'n1', ['net']), { ...place, addresses: [] }, undefined), undefined)
 })
 
 test('a hostname template that cannot be expanded yields no DNS name', () => {
   assert.ok(attachment !== undefined)
   const spec = { ContainerSpec: { Hostname: '{{.Nonsense}}' } }
   assert.deepEqual(
-    endpointRow(runs('t', 'n1', ['net'], { spec }), attachment, nodeWithDataPath('n1', 1))?.names,
+    buildEndpointRow(runs('t', 'n1', ['net'], { spec }), attachment, nodeWithDataPath('n1', 1))?.names,
     ['web.1.t'],
   )
 })
@@ -140,8 +149,8 @@ test('a service has its ports in the ingress network, and its aliases in the oth
     Labels: { 'skep.lb': 'sourcehash', 'skep.drain-delay': '5s' },
   }
   const row = (id: string, Ingress: boolean) => {
-    const network = networkRow(overlay(id, 1, { Ingress }))
-    return network && serviceRow({ ...service, spec }, network)
+    const network = buildNetworkRow(overlay(id, 1, { Ingress }))
+    return network && buildServiceRow({ ...service, spec }, network)
   }
   const options = { balancing: 'sourcehash', ingress: 'preserve', publishAddr: [] }
   const ports = [{ TargetPort: 80, PublishedPort: 8080 }]
@@ -161,33 +170,36 @@ test('a service has its ports in the ingress network, and its aliases in the oth
   })
   const ofCompose = (Replicas: number, id: string) => {
     const named = { ...spec, Labels: { 'skep.container-name': 'front' }, Mode: { Replicated: { Replicas } } }
-    const network = networkRow(overlay(id, 1, { Ingress: id === 'ingress' }))
-    const found = network && serviceRow({ ...service, spec: named }, network)
+    const network = buildNetworkRow(overlay(id, 1, { Ingress: id === 'ingress' }))
+    const found = network && buildServiceRow({ ...service, spec: named }, network)
     return [found?.names.join(), found?.isOneContainer]
   }
   assert.deepEqual(ofCompose(1, 'net'), ['web,www,front', true])
   assert.deepEqual(ofCompose(2, 'net'), ['web,www,front', undefined])
   assert.deepEqual(ofCompose(1, 'ingress'), ['web', undefined])
   const { endpoint, ...unseen } = service
-  const [ingress, net] = [overlay('ingress', 1, { Ingress: true }), overlay('net', 1)].map(networkRow)
+  const [ingress, net] = [overlay('ingress', 1, { Ingress: true }), overlay('net', 1)].map(buildNetworkRow)
   assert.ok(endpoint !== undefined && ingress !== undefined && net !== undefined)
-  assert.equal(serviceRow(unseen, net), undefined, 'the allocator has not seen it')
+  assert.equal(buildServiceRow(unseen, net), undefined, 'the allocator has not seen it')
   const onHost = { ...endpoint, ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
-  assert.equal(serviceRow({ ...service, endpoint: onHost }, ingress), undefined)
+  assert.equal(buildServiceRow({ ...service, endpoint: onHost }, ingress), undefined)
 })
 
 test('a node cannot choose a name by reporting it as the ID of its container', () => {
   assert.ok(attachment !== undefined)
   const task = runs('t', 'n1', ['net'])
   const status = { ...task.status, container: { containerId: 'example.com', pid: 2, exitCode: 0 } }
-  assert.equal(endpointRow({ ...task, status }, attachment, undefined)?.names.includes('example.com'), false)
+  assert.equal(
+    buildEndpointRow({ ...task, status }, attachment, undefined)?.names.includes('example.com'),
+    false,
+  )
 })
 
 test('visitors wait only for a prepared successor that shows no sign of trouble', () => {
   const status = { state: TaskState.Ready, timestampMs: 0, message: '' }
   const inProxyNetwork = { networkId: proxyNetwork.id, addresses: ['10.0.4.2/22'], aliases: [] }
   const isAwaited = (fields: Partial<Task>) =>
-    endpointRow(runs('t', 'n1', ['net'], { status, ...fields }), inProxyNetwork, undefined)?.isAwaited
+    buildEndpointRow(runs('t', 'n1', ['net'], { status, ...fields }), inProxyNetwork, undefined)?.isAwaited
   assert.equal(isAwaited({ rollout: { predecessor: { kind: 'listening' } } }), true)
   assert.equal(isAwaited({}), undefined)
   const slow = {
@@ -219,7 +231,7 @@ test('visitors wait only for a prepared successor that shows no sign of trouble'
 
 test('a proxy on a node that is away reaches only the tasks from before', () => {
   const row = (address: string, fields: Partial<Task>, node?: Node) =>
-    endpointRow(
+    buildEndpointRow(
       runs(address, 'n1', ['net'], fields),
       { networkId: proxyNetwork.id, addresses: [address], aliases: [] },
       node,
