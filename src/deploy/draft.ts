@@ -1,6 +1,6 @@
 import { readValidLabel } from '../model/labels/index.js'
 import { withDeclared } from '../model/volumes/mount-kinds.js'
-import { mountAt, mountName, type DataNode } from '../model/volumes/service-data.js'
+import { findMountAt, mountName, type DataNode } from '../model/volumes/service-data.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'
@@ -109,7 +109,7 @@ function withoutUnmountedData(spec: ServiceSpec): ServiceSpec {
   return withDeclared(
     { ...spec, Labels },
     'data',
-    paths.filter((path) => path === 'all' || mountAt(spec, path)?.Source),
+    paths.filter((path) => path === 'all' || findMountAt(spec, path)?.Source),
   )
 }
 

@@ -7,7 +7,7 @@ import { getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../model/errors.js'
 import { usesLocalImage } from '../model/images/local-images.js'
-import { mountAt, mountName } from '../model/volumes/service-data.js'
+import { findMountAt, mountName } from '../model/volumes/service-data.js'
 import { isJob } from '../model/services/service-mode.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { errorWithRemedies, option } from '../model/problems/remedies.js'
@@ -136,7 +136,7 @@ export async function keepVolumes(
   for (const target of listKeptTargets(kept)) {
     if (!isData(target)) {
       // A built image inherits each VOLUME of its base, which the user's application may never write to.
-      if (usesLocalImage(spec.Labels) && mountAt(spec, target) === undefined) continue
+      if (usesLocalImage(spec.Labels) && findMountAt(spec, target) === undefined) continue
       note(
         `a replica that moves to another node leaves its files in ${target} behind. If they are data, add skep.data=${target} to deploy.labels`,
       )
@@ -169,7 +169,7 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageV
   const imageTargets = volumes.paths.map((Target) => getMountTarget({ Target }))
   const warnings: string[] = []
   for (const path of readValidLabel(spec.Labels, 'skep.scratch') ?? []) {
-    if (path === 'all' || mountAt(kept, path) !== undefined || imageTargets.includes(path)) continue
+    if (path === 'all' || findMountAt(kept, path) !== undefined || imageTargets.includes(path)) continue
     warnings.push(`${spec.Name}: skep.scratch names ${path}, but the service mounts nothing there`)
   }
   return warnings
@@ -191,9 +191,9 @@ export function planVolumesAfterRemoval(
   )
   // A new mount may be where the next version of a database looks for its files.
   const hasNewMount = getMounts(spec).some(
-    (mount) => mountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
+    (mount) => findMountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
   )
-  const dropped = old.filter(({ target }) => !hasNewMount && mountAt(spec, target) === undefined)
+  const dropped = old.filter(({ target }) => !hasNewMount && findMountAt(spec, target) === undefined)
   const reused = old.filter(({ target }) => listKeptTargets(spec).includes(target))
   const warnings: string[] = []
   for (const { target } of dropped)

@@ -3,7 +3,7 @@ import { imageQuery, transferImage } from '../worker/engine/api.js'
 import { readLines } from '../client/multiplexed.js'
 import { imageShape, type ImageInspect } from '../client/responses.js'
 import { PullProgress } from '../model/images/pull-progress.js'
-import { byteText } from '../model/text/units.js'
+import { formatBytes } from '../model/text/units.js'
 import { tolerating, type DockerClient } from '../client/client.js'
 import { call, open } from '../routes/call.js'
 import type { PullHeaders } from './registry.js'
@@ -79,7 +79,7 @@ export class ManagerImages {
     const response = await open(this.#api, 'POST /skep/v1/images/store', { query: { image: id } })
     let last: Line = { storedBytes: 0 }
     await this.#user.showStep(
-      () => `Storing ${name} on the manager: ${byteText(last.storedBytes)}`,
+      () => `Storing ${name} on the manager: ${formatBytes(last.storedBytes)}`,
       async () => {
         for await (const line of readLines(response.body)) last = JSON.parse(line.toString()) as Line
       },

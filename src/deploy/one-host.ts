@@ -1,6 +1,6 @@
-import { requiredNodes } from '../model/placement/constraint.js'
+import { listRequiredNodes } from '../model/placement/constraint.js'
 import { readsPath, buildReplicaIdentity } from '../model/volumes/local-volumes.js'
-import { commonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
+import { listCommonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import type { DataNode } from '../model/volumes/service-data.js'
 import { getConstraints, getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
@@ -47,7 +47,7 @@ export function pinToOneHost(
   const pinned = deployedHostBound.filter(({ spec }) => isPinnedToHost(spec))
   // Prefer the data's current node, so that the other services follow it after a move or a restore.
   const [dataNode] = pinned.flatMap(({ data }) => listDataNodes(data))
-  const [constrainedId] = deployedHostBound.flatMap(({ spec }) => requiredNodes(spec, ['node.id']))
+  const [constrainedId] = deployedHostBound.flatMap(({ spec }) => listRequiredNodes(spec, ['node.id']))
   const earlierHostId = dataNode?.nodeId ?? constrainedId
   const hostId = earlierHostId ?? nodeId
 
@@ -115,9 +115,9 @@ function needsDeployedData(
   const group = new Set([spec])
   // Collect all services that share volumes, directly or indirectly. The loop also visits entries added along the way.
   for (const member of group) {
-    const keys = commonVolumeKeys(withLocalDataLabels(member))
+    const keys = listCommonVolumeKeys(withLocalDataLabels(member))
     for (const other of services.filter(({ Mode }) => Mode?.Global === undefined))
-      if (commonVolumeKeys(withLocalDataLabels(other)).some((key) => keys.includes(key))) group.add(other)
+      if (listCommonVolumeKeys(withLocalDataLabels(other)).some((key) => keys.includes(key))) group.add(other)
   }
   return deployed.some(({ spec: before }) =>
     [...group].some((member) => member.Name === before.Name && mayHaveData(member, before)),
@@ -144,7 +144,7 @@ export function withoutDataPins(
   const dataNodes: DataNode[] = []
   for (const spec of services) {
     const { Name: serviceName = '', TaskTemplate: task } = spec
-    const [nodeId] = isPinnedToHost(spec) ? requiredNodes(spec, ['node.id']) : []
+    const [nodeId] = isPinnedToHost(spec) ? listRequiredNodes(spec, ['node.id']) : []
     const mounts = listDeployedDataMounts(spec).filter(
       (mount) => !readsPath(mount) && !shared.includes(mount.source),
     )

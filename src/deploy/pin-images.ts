@@ -1,7 +1,7 @@
 import { ownValue } from '../env/own.js'
 import { isSameTag, parseImageReference } from '../model/images/image-reference.js'
 import { usesLocalImage } from '../model/images/local-images.js'
-import { mountLocation, protectedMounts } from '../model/volumes/service-data.js'
+import { mountLocation, listProtectedMounts } from '../model/volumes/service-data.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
 import type { KnownServices } from './bind-facts.js'
@@ -148,11 +148,11 @@ export function findDataWriter(
   const hasSameTag = (other: ServiceSpec) => isSameTag(getImage(other), getImage(spec))
   const previous = deployed.find((service) => service.spec.Name === spec.Name)?.spec
   if (previous !== undefined) {
-    const hasData = hasAnonymousData || protectedMounts(previous).length > 0
+    const hasData = hasAnonymousData || listProtectedMounts(previous).length > 0
     if (hasData) return hasSameTag(previous) ? previous : undefined
   }
 
-  const sources = protectedMounts(spec).map((mount) => mountLocation(mount).source)
+  const sources = listProtectedMounts(spec).map((mount) => mountLocation(mount).source)
   const removedLast = [...deployed, ...others].toSorted((a, b) => Number(a.isRemoved) - Number(b.isRemoved))
   for (const other of removedLast) {
     const sharesData = other.data.some(({ source }) => sources.includes(source))
@@ -167,7 +167,7 @@ async function findComposeWriter(
   { registry }: ImageFacts,
   { api, isDeployer }: DeployContext,
 ): Promise<ServiceSpec | undefined> {
-  const sources = protectedMounts(spec).map((mount) => mountLocation(mount).source)
+  const sources = listProtectedMounts(spec).map((mount) => mountLocation(mount).source)
   if (isDeployer || sources.length === 0) return undefined
   const { Constraints = [] } = spec.TaskTemplate?.Placement ?? {}
   const query = { paths: sources, constraints: Constraints, image: getImage(spec) }

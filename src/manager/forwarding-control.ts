@@ -2,7 +2,7 @@ import type { Control, WriteArgs } from './control/interface.js'
 import type { ApiCaller } from '../model/access/access.js'
 import {
   features,
-  featuresOfLabels,
+  listFeaturesOfLabels,
   requireFeature,
   type VersionView,
 } from '../model/cluster/cluster-version.js'
@@ -93,7 +93,7 @@ export function gatedControl(
     const needed = [
       ...features.filter(({ writes }) => writes?.includes(name)),
       ...extractLabelledSpecs(name, args).flatMap(({ Labels, TaskTemplate }) =>
-        featuresOfLabels({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
+        listFeaturesOfLabels({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
       ),
     ]
     for (const feature of needed) requireFeature(view, feature)

@@ -1,6 +1,6 @@
 // The three migration operations (switch, undo and finish) as sequences of actions. DESIGN.md explains each sequence.
 import type { Env } from '../env/env.js'
-import { counted } from '../model/text/units.js'
+import { formatCount } from '../model/text/units.js'
 import type { DockerApi } from './docker-api.js'
 import { DockerServices } from './docker-services.js'
 import { limitPolling, type Order } from './order.js'
@@ -169,7 +169,7 @@ async function haveStarted(order: Order, host: PlannedHost, skepd: DockerApi, sh
   const tasks = (await readTasks(skepd, { node: [host.nodeId] })).filter(({ ID }) => known.has(ID))
   const running = tasks.filter(isRunning).length
   const ended = tasks.filter((task) => !isRunning(task) && task.DesiredState !== 'running')
-  show(`starting tasks: ${running} of ${counted(tasks.length, 'task')} running`)
+  show(`starting tasks: ${running} of ${formatCount(tasks.length, 'task')} running`)
   if (running + ended.length < tasks.length) return false
   const warnings = ended.map(({ ServiceID = '' }) => {
     const name = order.plan.placements.find(({ serviceId }) => serviceId === ServiceID)?.name ?? ServiceID

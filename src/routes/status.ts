@@ -9,7 +9,7 @@ import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { clusterVersion, type VersionView } from '../model/cluster/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
 import type { Build, NodeState, Service } from '../model/objects.js'
-import { dataTargets } from '../model/volumes/service-data.js'
+import { listDataTargets } from '../model/volumes/service-data.js'
 import type { SiteState } from '../model/services/sites.js'
 import { getStackName } from '../model/stacks/stack.js'
 import { hasHealthCheck } from '../model/tasks/task-predicates.js'
@@ -24,7 +24,7 @@ import {
 } from '../manager/orchestrator/status/service-state.js'
 import { findStage } from '../manager/orchestrator/status/stage.js'
 import { currentRevision } from '../manager/policy/revisions.js'
-import { counted } from '../model/text/units.js'
+import { formatCount } from '../model/text/units.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { ManagerReader } from './backend.js'
@@ -116,7 +116,7 @@ export function describeServices(
       stage: findStage(view, service, nowMs),
       outcome: toOutcome(judgeService(view, service, nowMs).state),
     }
-    const dataMounts = isNamed ? dataTargets(service.spec) : []
+    const dataMounts = isNamed ? listDataTargets(service.spec) : []
     const cron = describeCronState(service, env.nowMs())
     const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
     return {
@@ -172,9 +172,9 @@ export function getScope(view: View, name: string, services: readonly Service[])
 
 function describeProblemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {
   const texts: string[] = []
-  if (open.length > 0) texts.push(counted(open.length, 'problem'))
+  if (open.length > 0) texts.push(formatCount(open.length, 'problem'))
   if (acknowledged.length > 0) texts.push(`${acknowledged.length} acknowledged`)
-  if (warnings.length > 0) texts.push(counted(warnings.length, 'warning'))
+  if (warnings.length > 0) texts.push(formatCount(warnings.length, 'warning'))
   return texts
 }
 

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { formatUnlockKey } from '../ca/index.js'
-import { existingCluster } from '../model/cluster/cluster-of.js'
+import { requireCluster } from '../model/cluster/cluster-of.js'
 import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
@@ -13,7 +13,7 @@ import { serve } from './serve.js'
 export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }: RouteContext): void {
   serve(app, operations.inspect, async (_request, reply) => {
     const manager = await swarm.manager()
-    return sendJson(reply, toSwarm(existingCluster(manager.view), manager))
+    return sendJson(reply, toSwarm(requireCluster(manager.view), manager))
   })
 
   serve(app, operations.init, async ({ body, apiVersion }, reply) => {
@@ -47,7 +47,7 @@ export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }
 
   serve(app, operations.unlockKey, async (_request, reply) => {
     const { view } = await swarm.manager()
-    const { unlockKey } = existingCluster(view)
+    const { unlockKey } = requireCluster(view)
     return sendJson(reply, {
       UnlockKey: unlockKey === undefined ? '' : formatUnlockKey(Buffer.from(unlockKey, 'base64')),
     })

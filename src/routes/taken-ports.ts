@@ -3,7 +3,12 @@ import { groupBy } from '../env/group-by.js'
 import { mapLimit } from '../env/map-limit.js'
 import { listKeptPorts } from '../manager/policy/good-release.js'
 import { SwarmError } from '../model/errors.js'
-import { portText, publishedText, type TakenPort, type WantedPort } from '../model/networks/host-ports.js'
+import {
+  formatPort,
+  formatPublishedPort,
+  type TakenPort,
+  type WantedPort,
+} from '../model/networks/host-ports.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { publishAddrsOfPorts } from '../model/labels/publish-addr.js'
 import { getHostname, type Node } from '../model/objects.js'
@@ -32,10 +37,10 @@ export async function checkPortsAreFree(
 ): Promise<void> {
   const stackPorts = view.services.by('stack', stack).flatMap(({ endpoint }) => endpoint?.ports ?? [])
   const otherPorts = view.services.unsorted().flatMap((service) => listKeptPorts(view, service))
-  const published = new Set([...stackPorts, ...otherPorts].map(publishedText))
+  const published = new Set([...stackPorts, ...otherPorts].map(formatPublishedPort))
   const wanted = specs
     .flatMap(listPorts)
-    .filter(({ port }) => port.port > 0 && !published.has(portText(port)))
+    .filter(({ port }) => port.port > 0 && !published.has(formatPort(port)))
   if (wanted.length === 0) return
   const request = wanted.map(({ port }) => port)
   const nodes = view.nodes.list().filter((node) => node.status.state === 'ready' && isRealNode(node))
@@ -48,9 +53,9 @@ export async function checkPortsAreFree(
       return []
     }
   })
-  const conflicts = groupBy((await Promise.all(asked)).flat(), ({ port }) => portText(port))
+  const conflicts = groupBy((await Promise.all(asked)).flat(), ({ port }) => formatPort(port))
   for (const { name, port, isHostMode } of wanted) {
-    const portConflicts = conflicts.get(portText(port)) ?? []
+    const portConflicts = conflicts.get(formatPort(port)) ?? []
     const [first] = portConflicts
     if (first === undefined) continue
     // In host mode, one node with a free port is enough.
@@ -58,7 +63,7 @@ export async function checkPortsAreFree(
     if (isHostMode && blockedNodes.size < nodes.length) continue
     const { address } = first.port
     const owner = describeOwner(first.port, access.restriction === undefined)
-    const text = `port ${portText(port)} is already in use by ${owner} on ${getHostname(first.node)}, at ${address}; stop it, or publish another port or address`
+    const text = `port ${formatPort(port)} is already in use by ${owner} on ${getHostname(first.node)}, at ${address}; stop it, or publish another port or address`
     throw new SwarmError('InvalidArgument', `service ${name}: ${text}`, {
       details: { kind: 'service', name, field: 'EndpointSpec.Ports', text },
     })
@@ -90,7 +95,7 @@ function mayBelongToTask(view: View, { id }: Node, stack: string, port: TakenPor
   if (!port.isContainer) return false
   for (const { endpoint, serviceAnnotations, spec } of view.tasks.by('node', id).filter(mayRun)) {
     const hostPorts = (endpoint?.ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
-    if (hostPorts.map(publishedText).includes(portText(port))) return true
+    if (hostPorts.map(formatPublishedPort).includes(formatPort(port))) return true
     if (serviceAnnotations.labels[stackLabel] !== stack) continue
     if (spec.Networks?.some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')) return true
   }

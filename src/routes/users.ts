@@ -2,13 +2,13 @@ import { isIPv6 } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { isNamedAfter, loginCallerName } from '../model/access/access.js'
 import { getRepository } from '../model/backups/backups.js'
-import { existingCluster } from '../model/cluster/cluster-of.js'
+import { requireCluster } from '../model/cluster/cluster-of.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import { getStackName } from '../model/stacks/stack.js'
 import { formatTime } from '../model/text/time.js'
 import { oldestFirst } from '../model/access/audit.js'
-import { counted } from '../model/text/units.js'
+import { formatCount } from '../model/text/units.js'
 import type { View } from '../store/schema.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
@@ -121,7 +121,7 @@ function encodeRecord(record: AuditRecord): Buffer {
 
 /** Returns the address that a new credential names: the swarm's first public name, or else this manager's address. */
 function getUserPortAddress(view: View, nodeAddr: string): string {
-  const { Labels } = existingCluster(view).spec
+  const { Labels } = requireCluster(view).spec
   const { host: bound = '', port = 0 } = readLabel(Labels, 'skep.access.listen') ?? {}
   const publicNames = readLabel(Labels, 'skep.access.names') ?? []
   const listensEverywhere = ['', '0.0.0.0', '::'].includes(bound)
@@ -175,5 +175,5 @@ function describeHistory(view: View, stack: string): readonly string[] {
   }
   return Object.entries(counts)
     .filter(([, count]) => count > 0)
-    .map(([noun, count]) => counted(count, noun))
+    .map(([noun, count]) => formatCount(count, noun))
 }

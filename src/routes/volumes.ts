@@ -11,7 +11,7 @@ import { forwardToEngine } from './engine.js'
 import { sendJson, sendNothing, sendUnchecked } from './http/response.js'
 import { parseBody, latestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
-import { liveReleases } from '../model/services/releases.js'
+import { listLiveReleases } from '../model/services/releases.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { readViewIfManager } from './access/request-access.js'
@@ -181,7 +181,7 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
 function listMountedSources(view: View): ReadonlySet<string> {
   const mounts = view.services
     .list()
-    .flatMap(liveReleases)
+    .flatMap(listLiveReleases)
     .flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
   return new Set(mounts.filter(({ Type }) => Type === 'cluster').map(({ Source = '' }) => Source))
 }

@@ -1,6 +1,6 @@
-import { publishedText } from '../model/networks/host-ports.js'
+import { formatPublishedPort } from '../model/networks/host-ports.js'
 import { listTaskMounts, volumeKey } from '../model/volumes/local-volumes.js'
-import { commonVolumeKeys } from '../model/volumes/mount-kinds.js'
+import { listCommonVolumeKeys } from '../model/volumes/mount-kinds.js'
 import type {
   AuditRecord,
   Cluster,
@@ -17,7 +17,7 @@ import type {
   Task,
   Volume,
 } from '../model/objects.js'
-import { liveReleases } from '../model/services/releases.js'
+import { listLiveReleases } from '../model/services/releases.js'
 import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { getStackName } from '../model/stacks/stack.js'
@@ -38,14 +38,14 @@ const byStack = <T extends Parameters<typeof getStackName>[0]>() =>
 /** Finds a service by the keys of its spec, and by those of its earlier releases. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
   hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good && a.slotReleases === b.slotReleases,
-  keysOf: (service) => [...new Set(liveReleases(service).flatMap(({ spec }) => keysOf(spec)))],
+  keysOf: (service) => [...new Set(listLiveReleases(service).flatMap(({ spec }) => keysOf(spec)))],
 })
 
 /** Returns a service's published ports, both those requested in its spec and those assigned by the allocator. */
 const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
-    .map(publishedText)
+    .map(formatPublishedPort)
 
 /** A retired secret or config is not indexed by name or stack. The index `state` finds it under the key `retired`. */
 const fileIndexes = {
@@ -91,7 +91,7 @@ const indexes = {
     /** Finds the services that are attached to a network, by network ID. */
     network: byReleases(referencesOf.network),
     /** Finds the services that keep data in a local volume or host path, by `volumeKey`. Templated mounts are not indexed. */
-    localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
+    localVolume: indexBy(({ spec }: Service) => spec, listCommonVolumeKeys),
     /** Finds the services with the label `skep.http` by the key `site`, and the proxies by `proxy`. */
     http: indexBy(
       ({ spec }: Service) => spec.Labels,

@@ -1,6 +1,6 @@
 import { getOrInsert } from '../env/maps.js'
 import type { Service, TableName, Tables } from '../model/objects.js'
-import { storedSpecs } from '../model/services/releases.js'
+import { listStoredSpecs } from '../model/services/releases.js'
 import type { TaskSpec } from '../model/spec/index.js'
 
 /** An object from the store, paired with the name of its table. */
@@ -15,7 +15,7 @@ export class SpecSharing {
   readonly #specs = new Map<string, TaskSpec>()
 
   learn(service: Service): void {
-    for (const { TaskTemplate } of storedSpecs(service))
+    for (const { TaskTemplate } of listStoredSpecs(service))
       if (TaskTemplate !== undefined) this.share(TaskTemplate)
   }
 

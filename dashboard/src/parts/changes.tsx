@@ -1,4 +1,4 @@
-import { effectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/stacks/effects.js'
+import { listEffectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/stacks/effects.js'
 import { changeValues } from '../../../src/routes/services/change-values.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { listWrittenChanges } from '../model/changes.js'
@@ -77,7 +77,7 @@ export function Effects({ effects }: { readonly effects: readonly ServiceEffect[
     <ul class="effects" aria-label="Effects">
       {effects.length === 0 && <li>No running task is affected.</li>}
       {effects.map((effect) => {
-        const [first, ...more] = effectSentences(effect)
+        const [first, ...more] = listEffectSentences(effect)
         return (
           <li key={effect.serviceName} class={isDisruptive(effect) ? 'warning' : ''}>
             <strong>{first}</strong> {more.join(' ')}

@@ -1,4 +1,4 @@
-import { causeSentence } from '../../../src/model/tasks/task-end.js'
+import { describeCause } from '../../../src/model/tasks/task-end.js'
 import { rollBackStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack } from '../api/derived.js'
 import { call } from '../api/http.js'
@@ -116,7 +116,7 @@ function Details({ stack, of, history }: StackProps & EntryProps) {
   const known = lacksPredecessor ? [] : changes.filter((change) => !isBookkeeping(change.changes))
   return (
     <div>
-      {cause && <p class="error">{causeSentence(cause)}</p>}
+      {cause && <p class="error">{describeCause(cause)}</p>}
       {known.length === 0 && <p class="quiet">There are no changes to show.</p>}
       <First count={6} of={known}>
         {(objects) => <ObjectChanges objects={objects} stack={stack} />}

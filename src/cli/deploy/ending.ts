@@ -1,7 +1,7 @@
 // Prints the lines that follow a deployment's progress display: remarks first, and the result last.
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
-import { counted } from '../../model/text/units.js'
+import { formatCount } from '../../model/text/units.js'
 import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'
@@ -138,9 +138,9 @@ function visitorLines(visitors: Visitors | undefined, hasFailed: boolean): reado
   if (visitors === undefined || visitors.requests === 0 || visitors.warnings.length > 0) return []
   const { requests, errors, longestWaitMs = 0 } = visitors
   // A request that still waits for the failed task is counted only when it ends.
-  if (hasFailed) return errors === 0 ? [] : [`At least ${counted(errors, 'request')} failed`]
+  if (hasFailed) return errors === 0 ? [] : [`At least ${formatCount(errors, 'request')} failed`]
   const failures =
-    errors === 0 ? 'No request failed.' : `${errors} of ${counted(requests, 'request')} failed.`
+    errors === 0 ? 'No request failed.' : `${errors} of ${formatCount(requests, 'request')} failed.`
   // The wait is a lower bound, so it must not be rounded up.
   const waitedMs = Math.floor(longestWaitMs / 100) * 100
   return [waitedMs > 0 ? `${failures} The longest wait was at least ${secondsText(waitedMs)}.` : failures]

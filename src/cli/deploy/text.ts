@@ -3,7 +3,7 @@ import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { formatTable } from '../table.js'
 import { usesLocalImage } from '../../model/images/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { effectSentences, isLasting, type ServiceEffect } from '../../model/stacks/effects.js'
+import { listEffectSentences, isLasting, type ServiceEffect } from '../../model/stacks/effects.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 
@@ -59,7 +59,7 @@ export function planText(
 /** Formats what a change does to each service, with one sentence in each line. */
 export function formatEffectLines(effects: readonly ServiceEffect[]): readonly string[] {
   return effects.flatMap((effect) =>
-    effectSentences(effect).map((text, at) => `${at === 0 ? '>' : ' '} ${text}`),
+    listEffectSentences(effect).map((text, at) => `${at === 0 ? '>' : ' '} ${text}`),
   )
 }
 

@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isWithin } from '../../model/volumes/local-volumes.js'
-import { writableMounts } from '../../model/volumes/service-data.js'
+import { listWritableMounts } from '../../model/volumes/service-data.js'
 import { call, type Api } from '../../routes/call.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -64,7 +64,7 @@ async function lastTasks(
   const byReplica = groupBy(created, ({ Slot, NodeID }) => Slot ?? NodeID)
   const last = [...byReplica.values()].flatMap((replicaTasks) => newestFirst(replicaTasks).slice(0, 1))
   const isKept = ({ Spec }: TaskResponse) =>
-    writableMounts({ TaskTemplate: Spec }).some(({ Target = '' }) =>
+    listWritableMounts({ TaskTemplate: Spec }).some(({ Target = '' }) =>
       isWithin(posix.resolve('/', path), Target),
     )
   if (isWritten && !last.every(isKept))

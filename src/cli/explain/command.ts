@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
-import { byteText, cpuText } from '../../model/text/units.js'
+import { formatBytes, formatCpus } from '../../model/text/units.js'
 import type { Explanation, TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
@@ -76,8 +76,8 @@ export function formatExplanation(explanation: Explanation): string {
   const rows = nodes.map((node) => [
     nodeName(node, nodes),
     verdictText(node, nodeId),
-    `${cpuText(node.nanoCpus.reserved)} of ${cpuText(node.nanoCpus.total)}`,
-    `${byteText(node.memoryBytes.reserved)} of ${byteText(node.memoryBytes.total)}`,
+    `${formatCpus(node.nanoCpus.reserved)} of ${formatCpus(node.nanoCpus.total)}`,
+    `${formatBytes(node.memoryBytes.reserved)} of ${formatBytes(node.memoryBytes.total)}`,
     ...(hasGenerics(nodes) ? [genericText(node)] : []),
     `${node.activeTasks} (${node.activeTasksOfService})`,
     node.reasons.map(({ text }) => text).join('; '),

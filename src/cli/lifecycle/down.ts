@@ -4,9 +4,9 @@ import { containersShape } from '../../client/responses.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { describeLastBackup } from '../../model/backups/backup-text.js'
 import { hasReason } from '../../model/errors.js'
-import { dataTargets } from '../../model/volumes/service-data.js'
+import { listDataTargets } from '../../model/volumes/service-data.js'
 import { stackLabel } from '../../model/stacks/stack.js'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import { call, type Api } from '../../routes/call.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
@@ -324,7 +324,7 @@ async function preview(
     call(api, 'POST /skep/v1/services/{id}/stop/plan', { id: name }),
     call(api, 'GET /services/{id}', { id: name }),
   ])
-  const named = dataTargets(Spec)
+  const named = listDataTargets(Spec)
   const effects = stop.effects.map(({ keptData, ...effect }) => ({
     ...effect,
     keptData: keptData.filter((path) => named.includes(path)),
@@ -351,7 +351,7 @@ function removalText({ changes, effects = [], volumes, warnings }: Removal): str
   const rows = changes.map(({ action, kind, name, note }) => toRow(action, kind, name, note))
   for (const volume of volumes) {
     const { action, name, hostname, sizeBytes, note } = volume
-    const size = sizeBytes === undefined ? '' : ` (${byteText(sizeBytes)})`
+    const size = sizeBytes === undefined ? '' : ` (${formatBytes(sizeBytes)})`
     const row = toRow(action, name.startsWith('/') ? 'path' : 'volume', `${name} on ${hostname}${size}`, note)
     rows.push(action === 'remove' ? [...row, describeLastBackup(volume, formatRelativeTime)] : row)
   }

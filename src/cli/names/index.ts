@@ -1,6 +1,6 @@
 import { tolerating } from '../../client/daemon-client.js'
 import { parseVolumeName } from '../../model/volumes/local-volumes.js'
-import { nearest } from '../../model/text/nearest.js'
+import { findSimilarNames } from '../../model/text/nearest.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
@@ -240,7 +240,7 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
   const hostnames = nodes.map(({ Description }) => Description.Hostname).filter((name) => name !== undefined)
   for (const name of names) {
     if (hostnames.includes(name) || nodes.some(({ ID }) => ID.startsWith(name))) continue
-    const hint = didYouMean(nearest(name, hostnames)) ?? "See 'docker node ls'"
+    const hint = didYouMean(findSimilarNames(name, hostnames)) ?? "See 'docker node ls'"
     throw new UnknownName(`node ${escapedLine(name)} not found. ${hint}`)
   }
 }

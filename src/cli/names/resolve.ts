@@ -1,9 +1,9 @@
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
-import { grantsOfKind, isNamedAfter, parseMountGrant } from '../../model/access/access.js'
+import { listGrantsOfKind, isNamedAfter, parseMountGrant } from '../../model/access/access.js'
 import { listTaskMounts, parseVolumeName, buildReplicaIdentity } from '../../model/volumes/local-volumes.js'
 import { isData } from '../../model/volumes/mount-kinds.js'
-import { nearest } from '../../model/text/nearest.js'
+import { findSimilarNames } from '../../model/text/nearest.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/volumes/service-data.js'
@@ -188,7 +188,7 @@ export function expandMount(objects: readonly NamedObject[], stack: string, moun
  * @throws {UnknownName} if the grant could never apply to a service of `stack`.
  */
 export function expandGrant(objects: readonly NamedObject[], stack: string, grant: string): string {
-  const [wanted] = grantsOfKind([grant], 'mount')
+  const [wanted] = listGrantsOfKind([grant], 'mount')
   if (wanted === undefined) return grant
   const mount = expandMount(objects, stack, wanted)
   if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
@@ -208,7 +208,7 @@ export function unknownName(
     if (short && stack === here?.stack) shortNamesHere.push(short)
   }
   const inOtherStacks = objects.filter(({ short }) => short === wanted).map(({ name }) => name)
-  const similar = nearest(wanted, [...shortNamesHere, ...objects.map(({ name }) => name)])
+  const similar = findSimilarNames(wanted, [...shortNamesHere, ...objects.map(({ name }) => name)])
   const names = [inOtherStacks.sort(), similar, shortNamesHere].find((list) => list.length > 0)
   const hint = didYouMean(names) ?? "See 'skep ps' and 'skep volume ls'"
   return new UnknownName(escapedLine(`no such stack, service, volume or path: ${wanted}. ${hint}`))

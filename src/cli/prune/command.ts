@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
@@ -40,13 +40,13 @@ function pruneText({ nodes }: PruneResult, dryRun: boolean): string {
     ({ hostname, usedPercent, storedBytes, images, builds, containers, freedBytes, kept }) => [
       hostname,
       usedPercent === undefined ? '-' : `${usedPercent} %`,
-      byteText(storedBytes),
+      formatBytes(storedBytes),
       String(images.length + builds.length),
       String(containers),
-      freedBytes === undefined ? '-' : byteText(freedBytes),
+      freedBytes === undefined ? '-' : formatBytes(freedBytes),
       kept === undefined
         ? '-'
-        : `volumes ${byteText(kept.volumeBytes)}, build cache ${byteText(kept.buildCacheBytes)}`,
+        : `volumes ${formatBytes(kept.volumeBytes)}, build cache ${formatBytes(kept.buildCacheBytes)}`,
     ],
   )
   const images = nodes.flatMap(({ hostname, images: names, builds }) =>

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { counted } from '../../model/text/units.js'
+import { formatCount } from '../../model/text/units.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
@@ -48,7 +48,7 @@ export function formatRebalance({
     const serviceCount = new Set(moves.map(({ serviceName }) => serviceName)).size
     const verb = dryRun ? 'would move' : 'will move'
     const rows = moves.map((move) => [move.taskName, move.fromHostname, move.toHostname, move.reason])
-    lines.push(`${counted(moves.length, 'task')} of ${counted(serviceCount, 'service')} ${verb}:`, '')
+    lines.push(`${formatCount(moves.length, 'task')} of ${formatCount(serviceCount, 'service')} ${verb}:`, '')
     lines.push(...formatTable([['TASK', 'FROM', 'TO', 'WHY'], ...rows]))
   }
 

@@ -15,7 +15,7 @@ import {
   collectRepeated,
 } from '../flags.js'
 import { cronLabel } from '../../model/services/cron.js'
-import { dataTargets } from '../../model/volumes/service-data.js'
+import { listDataTargets } from '../../model/volumes/service-data.js'
 import type { ContainerSpec, ServiceSpec } from '../../model/spec/index.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
@@ -160,7 +160,7 @@ async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: RouteRespon
 
 /** Refuses to run the default command of a running service with data: it could start a second database on its files. */
 async function mustNotServeTwice(api: Api, { ID, Spec }: RouteResponse<'GET /services/{id}'>): Promise<void> {
-  const [path] = dataTargets(Spec)
+  const [path] = listDataTargets(Spec)
   if (path === undefined) return
   const tasks = await listTasks(api, { service: [ID] })
   if (tasks.some(hasProcess))

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
-import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
-import { nearest } from '../../model/text/nearest.js'
+import { listGrantsOfKind, parseMountGrant } from '../../model/access/access.js'
+import { findSimilarNames } from '../../model/text/nearest.js'
 import { argv, commandLine } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import type { CredentialResponse } from '../../routes/schema/access.js'
@@ -49,14 +49,14 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
   const add = added.map((grant) => expandGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : expandGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
-  for (const { path } of grantsOfKind(add, 'mount').map(parseMountGrant))
+  for (const { path } of listGrantsOfKind(add, 'mount').map(parseMountGrant))
     console.error(
       `! A deployer can then read ${path} as root, on every node. It can take over a host that has keys or sockets there.`,
     )
   const known = [...all.flatMap((object) => object.stack ?? []), ...users.flatMap((user) => user.stacks)]
   if (add.length > 0 && !known.includes(stack))
     console.error(
-      `! Stack ${stack} has no service and no user, so its grants have no effect. ${didYouMean(nearest(stack, known)) ?? "See 'skep user add'"}`,
+      `! Stack ${stack} has no service and no user, so its grants have no effect. ${didYouMean(findSimilarNames(stack, known)) ?? "See 'skep user add'"}`,
     )
 }
 

@@ -1,5 +1,5 @@
 import { asText, getValueAt } from '../../compose/tree.js'
-import { nearest } from '../../model/text/nearest.js'
+import { findSimilarNames } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { confirm } from '../ask.js'
@@ -62,7 +62,8 @@ function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string 
     throw new UnknownName(`${wanted} means volume ${declared} in this directory${remedy}`)
   }
   if (name !== undefined) return name
-  const hint = didYouMean(meanings.flatMap((meaning) => nearest(meaning, known))) ?? "See 'skep volume ls'"
+  const hint =
+    didYouMean(meanings.flatMap((meaning) => findSimilarNames(meaning, known))) ?? "See 'skep volume ls'"
   throw new UnknownName(`no node has volume ${wanted}. ${hint}`)
 }
 

@@ -1,6 +1,6 @@
 import { describeLastBackup } from '../../model/backups/backup-text.js'
 import { parseVolumeName, volumeKey } from '../../model/volumes/local-volumes.js'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { ShortPath } from '../names/index.js'
 import { formatTable } from '../table.js'
@@ -14,7 +14,7 @@ export function listText({ volumes }: NodeVolumeList): string {
       name,
       hostname,
       driver,
-      sizeBytes === undefined ? '-' : byteText(sizeBytes),
+      sizeBytes === undefined ? '-' : formatBytes(sizeBytes),
       [
         ...users.filter((replica) => !removedUsers.includes(replica)),
         ...containers.map((container) => `container ${container}`),
@@ -70,7 +70,7 @@ export function formatProgress({
   const copied = Math.min(copiedBytes, totalBytes)
   const fraction = totalBytes === 0 ? Number(!restoredFrom) : copied / totalBytes
   const bar = '='.repeat(Math.floor(fraction * barWidth)).padEnd(barWidth)
-  return `Copying and verifying [${bar}] ${Math.floor(fraction * 100)}% ${byteText(copied)} of ${byteText(totalBytes)}`
+  return `Copying and verifying [${bar}] ${Math.floor(fraction * 100)}% ${formatBytes(copied)} of ${formatBytes(totalBytes)}`
 }
 
 export function formatOutcome(response: VolumeMoveResponse, short: ShortPath): string {
@@ -92,7 +92,7 @@ function moveText({ volumes, from, to, state, error, totalBytes }: VolumeMoveRes
   if (state === 'failed') return `Could not move ${subject}. The data stays on ${from.hostname}.\n${error}`
   if (state === 'cancelled') return `Cancelled the move of ${subject}. The data stays on ${from.hostname}.`
   if (state !== 'done') return `Moving ${subject}.`
-  return `Moved ${subject}: ${byteText(totalBytes)}, verified. The old copy stays on ${from.hostname}.`
+  return `Moved ${subject}: ${formatBytes(totalBytes)}, verified. The old copy stays on ${from.hostname}.`
 }
 
 function restoreText({ volumes, to, state, error, totalBytes, restoredFrom }: VolumeMoveResponse): string {
@@ -101,5 +101,5 @@ function restoreText({ volumes, to, state, error, totalBytes, restoredFrom }: Vo
   if (state === 'cancelled')
     return `Cancelled the restore of ${subject}. Nothing was replaced.${error && `\n${error}`}`
   if (state !== 'done') return `Restoring ${subject} from the backup of ${restoredFrom}.`
-  return `Restored ${subject}: ${byteText(totalBytes)}, verified.`
+  return `Restored ${subject}: ${formatBytes(totalBytes)}, verified.`
 }

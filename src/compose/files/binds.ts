@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { requiredNodes } from '../../model/placement/constraint.js'
+import { listRequiredNodes } from '../../model/placement/constraint.js'
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { ServiceData } from '../../model/volumes/service-data.js'
@@ -114,7 +114,7 @@ export function getConstraints({ TaskTemplate: task }: ServiceSpec): readonly st
 
 /** Whether a constraint names the node of the service. */
 export function isPlaced(spec: ServiceSpec): boolean {
-  return requiredNodes(spec).length > 0
+  return listRequiredNodes(spec).length > 0
 }
 
 /** Whether a service is meant to run on many nodes, where each task uses the files of its own node. */

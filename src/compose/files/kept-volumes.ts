@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch, withDeclared } from '../../model/volumes/mount-kinds.js'
 import { isJob } from '../../model/services/service-mode.js'
-import { shippedTargets } from '../../model/stacks/shipped-files.js'
+import { listShippedTargets } from '../../model/stacks/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { buildHashedName } from './archives.js'
@@ -38,7 +38,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
 /** Returns an anonymous volume for each `VOLUME` of the image at whose path the spec mounts nothing. */
 function listImageMounts(spec: ServiceSpec, imageVolumes: readonly string[]): readonly Mount[] {
   const mountTargets = getMounts(spec).map(({ Target = '' }) => Target)
-  const usedTargets = [...mountTargets, ...shippedTargets(spec.TaskTemplate?.ContainerSpec?.Labels)]
+  const usedTargets = [...mountTargets, ...listShippedTargets(spec.TaskTemplate?.ContainerSpec?.Labels)]
   const paths = new Set(imageVolumes.map((path) => posix.resolve('/', path)))
 
   const mounts: Mount[] = []

@@ -1,12 +1,12 @@
 import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volumes.js'
 import { listDataMounts, declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
-import { protectedMounts } from '../../model/volumes/service-data.js'
+import { listProtectedMounts } from '../../model/volumes/service-data.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 
 /** Whether the service stores data that outlives its tasks, on a node or elsewhere. */
 export function hasData(spec: ServiceSpec): boolean {
-  return protectedMounts(spec).length > 0
+  return listProtectedMounts(spec).length > 0
 }
 
 /**

@@ -1,6 +1,6 @@
 import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ComposeService } from '../../model/objects.js'
-import { writableMounts } from '../../model/volumes/service-data.js'
+import { listWritableMounts } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { isSite } from '../../model/services/sites.js'
 import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
@@ -25,7 +25,7 @@ export function withStartFirst(spec: ServiceSpec, dependencies: readonly Depende
 /** Whether an old and a new task of the service can safely run at the same time. */
 function canOverlap(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
   const runsToCompletion = isJob(spec) || isAwaited(spec, dependencies)
-  const writesData = writableMounts(spec).length > 0
+  const writesData = listWritableMounts(spec).length > 0
   return !runsToCompletion && !writesData && !usesHost(spec)
 }
 

@@ -22,7 +22,7 @@ import {
   swarmTag,
   toEnvironment,
 } from '../../model/backups/backups.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
@@ -73,8 +73,8 @@ export function registerBackupRoutes(
   const openTarget = (view: View, target: BackupTarget) =>
     ownNode().call(backupCalls.open, {
       repository: repositoryAccess(target, swarmRepository),
-      swarmId: existingCluster(view).id,
-      mustExist: target.url === existingCluster(view).backupTarget?.url && hasBackups(view, swarmRepository),
+      swarmId: requireCluster(view).id,
+      mustExist: target.url === requireCluster(view).backupTarget?.url && hasBackups(view, swarmRepository),
     })
 
   /**
@@ -84,7 +84,7 @@ export function registerBackupRoutes(
   async function tryTarget(view: View, target: BackupTarget) {
     const query = {
       repository: repositoryAccess(target, swarmRepository),
-      tag: swarmTag(existingCluster(view).id),
+      tag: swarmTag(requireCluster(view).id),
       paths: [],
       mayBeMissing: true,
     }
@@ -110,7 +110,7 @@ export function registerBackupRoutes(
   async function findSnapshots(view: View, names: readonly string[], replica = '') {
     const [name = ''] = names
     const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
-    const tag = id === swarmPlan.id ? swarmTag(existingCluster(view).id) : replicaTag(id)
+    const tag = id === swarmPlan.id ? swarmTag(requireCluster(view).id) : replicaTag(id)
     const paths = id === swarmPlan.id ? [] : names.map((name) => snapshotPath(parseVolumeName(name)))
     const { listSnapshots } = await import('./manager/catalogue.js')
     const snapshots = await listSnapshots(view, ownNode(), { id, repository }, { tag, paths })
@@ -156,7 +156,7 @@ export function registerBackupRoutes(
 
   serve(app, operations.list, async ({ access }, reply) => {
     const manager = await access.manager()
-    const { url: target = '', image = '' } = existingCluster(manager.view).backupTarget ?? {}
+    const { url: target = '', image = '' } = requireCluster(manager.view).backupTarget ?? {}
     const savedNames = [...new Set(manager.view.backups.list().flatMap(({ volumes }) => volumes))]
     const backups = backupStates(manager, env.nowMs()).filter(
       ({ name }) => access.restriction?.seesLocalVolume(name) ?? true,
@@ -185,7 +185,7 @@ export function registerBackupRoutes(
   serve(app, operations.takeOver, async ({ access }, reply) => {
     const { view, control } = await access.manager()
     checkTakeOver(view)
-    if (existingCluster(view).backupTarget === undefined) await control.setBackupTarget({ takesOver: true })
+    if (requireCluster(view).backupTarget === undefined) await control.setBackupTarget({ takesOver: true })
     else await renewTarget(access, {}, true)
     return sendNothing(reply)
   })

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { newId } from '../../env/id.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { statusOperations } from '../../routes/schema/status.js'
@@ -14,7 +14,7 @@ export function notifyRoute(app: FastifyInstance, { env, backend: { swarm } }: R
     const { web } = swarm.partHost.env
     const notification = { id: newId(env), remark: 'This is a test.', begun: [], ended: [] }
     return sendJson(reply, {
-      receiver: await postNotification(env, web, existingCluster(view), notification),
+      receiver: await postNotification(env, web, requireCluster(view), notification),
     })
   })
 }

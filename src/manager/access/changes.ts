@@ -3,7 +3,7 @@ import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model
 import { SwarmError } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
 import type { Service, User } from '../../model/objects.js'
-import { storedSpecs } from '../../model/services/releases.js'
+import { listStoredSpecs } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -139,7 +139,7 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
   if (after === undefined || after.spec === before?.spec) return
   // Check the stored specs too: a slot may restart with an earlier release, and a failed update returns to one.
   if (before !== undefined) {
-    for (const spec of storedSpecs(after)) mustOwnService(user, tx, spec)
+    for (const spec of listStoredSpecs(after)) mustOwnService(user, tx, spec)
   }
   checkObject(write, 'service', before, after)
   // A one-off task gets the registry login and the grants of its service.

@@ -1,5 +1,5 @@
-import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { listGrantsOfKind, parseMountGrant } from '../../model/access/access.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
 import {
   listGrants,
@@ -12,7 +12,7 @@ import {
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
 
 const isOffered = (grant: string) =>
-  grantsOfKind([grant], 'mount').every((mount) => harmlessPath.test(parseMountGrant(mount).path))
+  listGrantsOfKind([grant], 'mount').every((mount) => harmlessPath.test(parseMountGrant(mount).path))
 
 /**
  * Returns the grants that a deployer needs to manage an existing stack, and the settings that still leave a service to
@@ -27,7 +27,7 @@ export function stackNeeds(view: View, stack: string) {
         .flatMap(({ spec }) => findViolations(scope, 'network', spec, false)),
       ...view.services
         .by('stack', stack)
-        .flatMap(liveReleases)
+        .flatMap(listLiveReleases)
         .flatMap(({ spec }) => findStoredViolations(scope, spec)),
     ]
   }

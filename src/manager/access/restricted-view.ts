@@ -1,5 +1,5 @@
 import { memoize } from '../../env/memoize.js'
-import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
+import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
 import type { Config, Meta, Service, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
@@ -40,7 +40,7 @@ export function seesEvent(view: View, user: User, { type, id, attributes }: Swar
 }
 
 function isGranted(view: View, { stacks }: User, kind: GrantKind, name = ''): boolean {
-  return stacks.some((stack) => grantsOfKind(view.stacks.get(stack)?.grants, kind).includes(name))
+  return stacks.some((stack) => listGrantsOfKind(view.stacks.get(stack)?.grants, kind).includes(name))
 }
 
 /**

@@ -12,7 +12,7 @@ import type {
   TaskNetwork,
   VirtualIP,
 } from '../../model/objects.js'
-import { liveReleases, getRelease } from '../../model/services/releases.js'
+import { listLiveReleases, getRelease } from '../../model/services/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
 import type { EndpointSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -114,7 +114,7 @@ export class Allocation {
   allocateService(view: View, service: NewObject<Service>): Endpoint {
     const spec = service.spec.EndpointSpec ?? {}
     const current = service.endpoint
-    const desired = liveReleases(service).flatMap((release) =>
+    const desired = listLiveReleases(service).flatMap((release) =>
       listVipNetworkIds(view, release, this.#ingressId),
     )
     const held = this.#virtualIps.get(service.id) ?? []

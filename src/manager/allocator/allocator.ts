@@ -4,10 +4,10 @@ import { tryOr } from '../../env/expected-errors.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
-import { publishedText } from '../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
 import { listPortsInUse } from '../policy/ports-in-use.js'
-import { earlierReleases, getRelease } from '../../model/services/releases.js'
+import { listEarlierReleases, getRelease } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { isDead, isDesired } from '../../model/tasks/task-predicates.js'
@@ -354,10 +354,10 @@ class Allocator implements Loop {
     const { id, endpoint } = service
     const inUse = listPortsInUse(service)
     function isRequested(port: PortConfig): boolean {
-      const key = publishedText(port)
+      const key = formatPublishedPort(port)
       const others = tx.services.by('publishedPort', key).filter((other) => other.id !== id)
       const requested = others.flatMap(({ spec }) => spec.EndpointSpec?.Ports ?? [])
-      return requested.some((wanted) => isIngress(wanted) && publishedText(wanted) === key)
+      return requested.some((wanted) => isIngress(wanted) && formatPublishedPort(wanted) === key)
     }
     const ports = endpoint.ports.filter(
       (port) => inUse.includes(port) || !isIngress(port) || !isRequested(port),
@@ -383,7 +383,7 @@ class Allocator implements Loop {
     if (service === undefined) return
     const before = service.endpoint
     const endpoint = this.#allocation.allocateService(tx, service)
-    const earlier = earlierReleases(service)
+    const earlier = listEarlierReleases(service)
       .flatMap(({ spec }) => endpointWith(service, spec.EndpointSpec) ?? [])
       .filter(({ spec }) => !isDeepStrictEqual(spec, endpoint.spec))
     const earlierEndpoints = earlier.length === 0 ? undefined : [...new Set(earlier)]

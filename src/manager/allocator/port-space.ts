@@ -1,5 +1,5 @@
 import { getOrInsert } from '../../env/maps.js'
-import { publishedText } from '../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { NumberSpace } from './number-space.js'
 
@@ -60,13 +60,13 @@ export class PortSpace {
 
   /** Returns the ID of the service that holds this ingress port, if any. */
   getOwner(port: PortConfig): string | undefined {
-    return isIngress(port) ? this.#owners.get(publishedText(port)) : undefined
+    return isIngress(port) ? this.#owners.get(formatPublishedPort(port)) : undefined
   }
 
   free(serviceId: string): void {
     for (const port of this.#portsByService.get(serviceId) ?? []) {
       this.#space(port).free(port.PublishedPort ?? 0)
-      this.#owners.delete(publishedText(port))
+      this.#owners.delete(formatPublishedPort(port))
     }
     this.#portsByService.delete(serviceId)
   }
@@ -85,7 +85,7 @@ export class PortSpace {
   }
 
   #record(serviceId: string, taken: readonly PortConfig[]): void {
-    for (const port of taken) this.#owners.set(publishedText(port), serviceId)
+    for (const port of taken) this.#owners.set(formatPublishedPort(port), serviceId)
     if (taken.length > 0) this.#portsByService.set(serviceId, taken)
   }
 

@@ -2,10 +2,10 @@
 import type { Env } from '../../env/env.js'
 import { byText } from '../../env/order.js'
 import { isDisruptive, isDown, type ServiceEffect } from '../../model/stacks/effects.js'
-import { publishedText } from '../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import { getDataId, isSameData, buildReplicaIdentity } from '../../model/volumes/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
-import { dataTargets } from '../../model/volumes/service-data.js'
+import { listDataTargets } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
 import type { Mount } from '../../model/spec/index.js'
@@ -148,7 +148,7 @@ function buildSuccessor(env: Env, service: Service, old: Task): Task {
 function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
   const addresses = parseRoutes(Labels).map((route) => formatSiteUrl(route, Labels))
   for (const port of EndpointSpec?.Ports ?? []) {
-    if (port.PublishedPort) addresses.push(`port ${publishedText(port)}`)
+    if (port.PublishedPort) addresses.push(`port ${formatPublishedPort(port)}`)
   }
   return addresses
 }
@@ -163,7 +163,7 @@ function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, 
   const lostData: string[] = []
   const sharedData: string[] = []
 
-  const targets = dataTargets(before.spec)
+  const targets = listDataTargets(before.spec)
   const identify = (mount: Mount, slot = 1) => getDataId(mount, buildReplicaIdentity(before, slot))
   const getsMoreReplicas =
     after !== undefined && getReplicaCount(before.spec) <= 1 && getReplicaCount(after.spec) > 1

@@ -7,7 +7,7 @@ import {
   parseCertificate,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { wrongState } from '../../model/errors.js'
 import { hasReached, type RotationStep } from '../../model/cluster/key-rotation.js'
 import type { RootCa } from '../../model/objects.js'
@@ -27,7 +27,7 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
   if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
   for (const part of parts) part.replaceKeys?.(env, tx, request)
   if (step === 'root') return startRotation(env, tx)
-  const { id, keyRotation: rotation } = existingCluster(tx)
+  const { id, keyRotation: rotation } = requireCluster(tx)
   if (rotation === undefined) return
   if (step === 'swarm') replaceSwarmKeys(env, tx)
   tx.update('clusters', id, {
@@ -41,7 +41,7 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
  */
 export function isDue(source: KeySource, step: RotationStep, nowMs: number): boolean {
   const { view } = source
-  if (hasReached(existingCluster(view).keyRotation, step)) return false
+  if (hasReached(requireCluster(view).keyRotation, step)) return false
   const next = planNextStep(view, listStoredKeys(source, nowMs))
   if (next?.step !== step) throw wrongState(`the step ${next?.step ?? 'root'} must come before ${step}`)
   if (next.waitsFor.length > 0) throw wrongState(`the step ${step} waits for ${next.waitsFor.join('; ')}`)
@@ -49,7 +49,7 @@ export function isDue(source: KeySource, step: RotationStep, nowMs: number): boo
 }
 
 function startRotation(env: Env, tx: Tx): void {
-  const cluster = existingCluster(tx)
+  const cluster = requireCluster(tx)
   const { id, rootCa } = cluster
   const absent = listNodesWithState(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
@@ -86,7 +86,7 @@ function startRootRotation(env: Env, rootCa: RootCa, keyPem: string): RootCa {
 }
 
 function replaceSwarmKeys(env: Env, tx: Tx): void {
-  const cluster = existingCluster(tx)
+  const cluster = requireCluster(tx)
   tx.update('clusters', cluster.id, {
     ...(cluster.unlockKey !== undefined && { unlockKey: createUnlockKey(env).toString('base64') }),
     accessCa: undefined,

@@ -12,7 +12,7 @@ import { checkServiceOrNetworkName } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
 import { lastVxlanId, findReservedSubnet } from '../../model/networks/reserved-ranges.js'
 import {
-  canonical,
+  canonicalize,
   NetworkSpecSchema,
   type IPAMConfig,
   type NetworkSpec,
@@ -30,7 +30,7 @@ const drivers: ReadonlySet<string> = new Set(['overlay', 'bridge', 'host', 'macv
 export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
   const driver = sent.Driver ?? ''
   const hasSubnet6 = (sent.IPAM?.Config ?? []).some(({ Subnet }) => parseIpSubnet(Subnet ?? '')?.family === 6)
-  return canonical(NetworkSpecSchema, {
+  return canonicalize(NetworkSpecSchema, {
     ...sent,
     Driver: driver === '' ? 'overlay' : driver,
     Scope: 'swarm',

@@ -3,7 +3,7 @@ import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
 import { getHostname, type Cluster, type Node } from '../../model/objects.js'
-import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
+import { canonicalize, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { nanosPerMs } from '../../model/text/duration.js'
 import type { Tx } from '../../store/store.js'
 import { requireReachable } from '../policy/reachable-manager.js'
@@ -78,7 +78,7 @@ function normaliseNodeSpec(sent: NodeSpec): NodeSpec {
   if (!['active', 'pause', 'drain'].includes(availability)) {
     throw badRequest(`invalid Availability: ${JSON.stringify(sent.Availability ?? '')}`)
   }
-  return canonical(NodeSpecSchema, { ...sent, Role: role, Availability: availability })
+  return canonicalize(NodeSpecSchema, { ...sent, Role: role, Availability: availability })
 }
 
 /** @throws {SwarmError} FailedPrecondition if the spec changes a witness's role or availability. */

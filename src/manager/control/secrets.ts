@@ -4,7 +4,7 @@ import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { checkSecretOrConfigName } from '../../model/validation/names.js'
 import {
-  canonical,
+  canonicalize,
   ConfigSpecSchema,
   SecretSpecSchema,
   type ConfigSpec,
@@ -44,7 +44,7 @@ export async function createFile({ env, store }: ControlContext, kind: Kind, sen
  * @throws {SwarmError} InvalidArgument if the spec is invalid; Unknown if it names a secret driver (not supported).
  */
 export function checkSecretSpec(sent: SecretSpec): WithName<SecretSpec> {
-  const spec = canonical(SecretSpecSchema, sent)
+  const spec = canonicalize(SecretSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? ''
@@ -59,7 +59,7 @@ export function checkSecretSpec(sent: SecretSpec): WithName<SecretSpec> {
 
 /** Validates a config's spec and returns its stored form. @throws {SwarmError} InvalidArgument. */
 export function checkConfigSpec(sent: ConfigSpec): WithName<ConfigSpec> {
-  const spec = canonical(ConfigSpecSchema, sent)
+  const spec = canonicalize(ConfigSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
   checkSize('config', spec.Data)
   return { ...spec, Name: spec.Name }
@@ -108,7 +108,7 @@ function checkOnlyLabelsChange({ spec: current }: Secret | Config, next: SecretS
 }
 
 function replaceLabels<S extends SecretSpec | ConfigSpec>(current: S, next: ConfigSpec): S {
-  return { ...current, Labels: canonical(ConfigSpecSchema, next).Labels }
+  return { ...current, Labels: canonicalize(ConfigSpecSchema, next).Labels }
 }
 
 export function removeFile(parts: readonly ControlPart[], tx: Tx, kind: Kind, ref: string): void {

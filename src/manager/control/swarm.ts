@@ -2,11 +2,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/text/duration.js'
 import { checkLabels } from '../../model/labels/index.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { badRequest, badSpec, wrongState } from '../../model/errors.js'
 import { getHostname, type Cluster, type RootCa } from '../../model/objects.js'
-import { canonical, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
+import { canonicalize, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/store.js'
 import { withHiddenUrl } from '../../model/cluster/notify-url.js'
@@ -28,18 +28,18 @@ type Args = WriteArgs<'updateSwarm'>
  * Behaviour: moby daemon/cluster/swarm.go.
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
-  const spec = normaliseSwarmSpec(keepEncryption(args.spec, existingCluster(context.store.view)))
-  validateSwarmSpec(withHiddenUrl(spec, existingCluster(context.store.view)).spec)
+  const spec = normaliseSwarmSpec(keepEncryption(args.spec, requireCluster(context.store.view)))
+  validateSwarmSpec(withHiddenUrl(spec, requireCluster(context.store.view)).spec)
   // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
   // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
-    const { rootCa: before } = existingCluster(context.store.view)
+    const { rootCa: before } = requireCluster(context.store.view)
     const rootCa = await planNextRootCa(context, before, args.spec.CAConfig ?? {})
     isDone = await context.store.update((tx) => write(tx, before, rootCa))
   }
 
   function write(tx: Tx, before: RootCa, rootCa: RootCa): boolean {
-    const cluster = existingCluster(tx)
+    const cluster = requireCluster(tx)
     checkVersion(cluster, args.version)
     if (!isDeepStrictEqual(cluster.rootCa, before)) return false
     if (wantsEncryption({ spec }) && !wantsEncryption(cluster)) requireWireGuard(tx)
@@ -88,7 +88,7 @@ export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
     }
     return { ...ca, Protocol: protocol }
   })
-  return canonical(SwarmSpecSchema, {
+  return canonicalize(SwarmSpecSchema, {
     ...sent,
     Name: 'default',
     CAConfig: { ...config, ExternalCAs: externalCas },
@@ -100,7 +100,7 @@ export function noteBackup(tx: Tx): void {
 }
 
 export function acknowledgeProblem(tx: Tx, { id, services }: WriteArgs<'acknowledgeProblem'>): void {
-  const { id: clusterId, acknowledgements: known = [] } = existingCluster(tx)
+  const { id: clusterId, acknowledgements: known = [] } = requireCluster(tx)
   if (known.some((other) => other.id === id)) return
   tx.update('clusters', clusterId, { acknowledgements: [...known, { id, services, atMs: tx.nowMs }] })
 }

@@ -8,14 +8,14 @@ import {
 import type { Env } from '../../env/env.js'
 import {
   grantForms,
-  grantsOfKind,
+  listGrantsOfKind,
   isForbiddenGrant,
   isHostCaller,
   isNamedAfter,
   isValidGrant,
   localCallerName,
 } from '../../model/access/access.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
@@ -48,7 +48,7 @@ export async function addUser(
     throw badRequest('a user must expire after one second to ten years')
   const publicKeyDer = parseCsr(csrPem)
   return store.update((tx) => {
-    if (readLabel(existingCluster(tx).spec.Labels, 'skep.access.listen') === undefined) {
+    if (readLabel(requireCluster(tx).spec.Labels, 'skep.access.listen') === undefined) {
       const text = "the managers have no port for users: open it with 'skep label skep.access.listen=:2376'"
       throw wrongState(text)
     }
@@ -101,7 +101,7 @@ export function uploadImage(tx: Tx, { stack, digest }: WriteArgs<'uploadImage'>)
 
 /** Returns the CA of the port for users, and creates it if the swarm has none. */
 export function ensureAccessCa(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
-  const cluster = existingCluster(tx)
+  const cluster = requireCluster(tx)
   if (cluster.accessCa !== undefined) return cluster.accessCa
   const accessCa = createRootCa(env, { commonName: 'skep-access-ca' })
   tx.update('clusters', cluster.id, { accessCa })
@@ -147,7 +147,7 @@ function checkGrant(stack: string, grant: string): void {
     throw badRequest(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)
   if (isForbiddenGrant(grant))
     throw badRequest(`${grant} cannot be granted, because it leads to the host and to other containers`)
-  if (grantsOfKind([grant], 'mount').some((mount) => !isNamedAfter(stack, mount)))
+  if (listGrantsOfKind([grant], 'mount').some((mount) => !isNamedAfter(stack, mount)))
     throw badRequest(`${grant} names no service of stack ${stack}: write mount=${stack}_SERVICE:/PATH:ro`)
 }
 

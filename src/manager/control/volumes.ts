@@ -2,7 +2,7 @@ import { tryOr } from '../../env/expected-errors.js'
 import { newId } from '../../env/id.js'
 import { badRequest, badSpec, clusterError } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
-import { canonical, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
+import { canonicalize, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -40,7 +40,7 @@ export async function createVolume(
 
 /** Fills in the default scope, sharing mode and availability. */
 function applyDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
-  const spec = canonical(ClusterVolumeSpecSchema, sent)
+  const spec = canonicalize(ClusterVolumeSpecSchema, sent)
   const { AccessMode: mode } = spec
   return {
     ...spec,

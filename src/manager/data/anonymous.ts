@@ -4,7 +4,7 @@ import { getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, Task, TaskAssignment } from '../../model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
-import { isCandidate, mayRun, newestTask } from '../../model/tasks/task-predicates.js'
+import { isCandidate, mayRun, findNewestTask } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { mustComplete } from '../policy/completion.js'
@@ -50,7 +50,7 @@ export function hasAtMostOneReplica(spec: ServiceSpec): boolean {
 /** Returns the last of a slot's tasks that has run with anonymous volumes. Skips an update's unconfirmed candidate. */
 export function findLastOwner(tasks: readonly Task[]): Task | undefined {
   const owners = tasks.filter((task) => task.status.container?.volumes !== undefined && !isCandidate(task))
-  return newestTask(owners)
+  return findNewestTask(owners)
 }
 
 /** Whether anonymous volumes pass from one spec to the other. After an update, they start empty, as in Docker. */

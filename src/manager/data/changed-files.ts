@@ -7,7 +7,7 @@ import {
   type LocalMount,
 } from '../../model/volumes/local-volumes.js'
 import { createdClusterMs, type LocalVolume, type Service, type Task } from '../../model/objects.js'
-import { dataTargets, writableMounts } from '../../model/volumes/service-data.js'
+import { listDataTargets, listWritableMounts } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Mount, TaskSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -60,7 +60,7 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
  * @returns the end of a sentence, or undefined if a newer image has changed none of the files.
  */
 export function findChangedFiles(view: View, service: Service, previous: Spec): string | undefined {
-  if (writableMounts(previous).length === 0) return undefined
+  if (listWritableMounts(previous).length === 0) return undefined
   const oldImage = identifyImage(previous.TaskTemplate)
   const stack = getStackName(service)
   const sinceMs = service.good?.untilMs ?? findOpenDeployment(view, stack)?.attempt.startedAtMs
@@ -111,7 +111,7 @@ function wouldStartWithData(view: View, old: Service, copy: LocalVolume): boolea
 
 /** Returns the writable mounts whose files no node checks: network shares, cluster volumes and those of other drivers. */
 function listRemoteMounts(task: Task): readonly Mount[] {
-  const writable = writableMounts({ TaskTemplate: task.spec })
+  const writable = listWritableMounts({ TaskTemplate: task.spec })
   const mounts = task.spec.ContainerSpec?.Mounts ?? []
   return mounts.filter((mount, index) => writable.includes(mount) && isRemote(task, mount, index))
 }
@@ -128,7 +128,7 @@ function isRemote(task: Task, { Type }: Mount, index: number): boolean {
 }
 
 function usesAsData(spec: Spec, { Source }: Mount): boolean {
-  const targets = dataTargets(spec)
+  const targets = listDataTargets(spec)
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   return mounts.some((mount) => mount.Source === Source && targets.includes(mount.Target ?? ''))
 }

@@ -7,10 +7,10 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import {
-  mountAt,
+  findMountAt,
   mountName,
-  protectedMounts,
-  writableMounts,
+  listProtectedMounts,
+  listWritableMounts,
   type ServiceData,
   type StoredData,
 } from '../../model/volumes/service-data.js'
@@ -72,7 +72,7 @@ export function listReturningMounts(view: View, spec: ServiceSpec): readonly str
   for (const copy of view.localVolumes.by('service', spec.Name)) {
     for (const { serviceName, target, slot, subpath } of listDroppedMounts(view, copy)) {
       if (serviceName !== spec.Name) continue
-      const mount = mountAt(spec, target)
+      const mount = findMountAt(spec, target)
       if (mount === undefined) continue
       const dataId = getDataId(mount, buildReplicaIdentity({ spec }, slot))
       if (isSameData(dataId, { ...copy, subpath })) names.push(mountName(spec, target))
@@ -130,7 +130,7 @@ function describeSeparation(
   data: StoredData,
   change: DataChange,
 ): string | undefined {
-  const keepsIt = (other: ServiceSpec) => hasSameData(spec, data, other, mountAt(other, data.target))
+  const keepsIt = (other: ServiceSpec) => hasSameData(spec, data, other, findMountAt(other, data.target))
   const next = change.after.find(({ Name }) => Name === spec.Name)
   if (next !== undefined) return keepsIt(next) ? undefined : describeNewMount(next, data.target)
   if (change.created.some(keepsIt)) return undefined
@@ -138,19 +138,19 @@ function describeSeparation(
   const successor = change.created.find(
     (other) =>
       !change.before.some((known) => known.spec.Name === other.Name) &&
-      protectedMounts(other).some((mount) => getMountTarget(mount) === data.target),
+      listProtectedMounts(other).some((mount) => getMountTarget(mount) === data.target),
   )
   if (successor !== undefined)
     return `the new service ${successor.Name} ${describeNewMount(successor, data.target)}`
   const isStillMounted = change.after.some((other) =>
-    writableMounts(other).some((mount) => hasSameData(spec, data, other, mount)),
+    listWritableMounts(other).some((mount) => hasSameData(spec, data, other, mount)),
   )
   return prunes(change, spec) && !isRemoved && !isStillMounted ? 'would be removed' : undefined
 }
 
 /** Says what a spec mounts at a path in place of the data, such as `would mount db_new at /data`. */
 function describeNewMount(spec: ServiceSpec, target: string): string {
-  const mount = mountAt(spec, target)
+  const mount = findMountAt(spec, target)
   if (mount === undefined) return `would no longer mount it at ${target}`
   const source = mount.Source || 'something else'
   const subpath = mount.VolumeOptions?.Subpath
@@ -167,7 +167,7 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
   if (spec.Mode?.Replicated?.Replicas === 0) return
   for (const stored of data) {
     const duplicate = change.created.find((other) =>
-      hasSameData(spec, stored, other, mountAt(other, stored.target)),
+      hasSameData(spec, stored, other, findMountAt(other, stored.target)),
     )
     if (duplicate === undefined) continue
     const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describeData(stored)} beside the new service ${duplicate.Name}`
@@ -188,7 +188,7 @@ function hasSameData(
   other: ServiceSpec,
   mount: Mount | undefined,
 ): boolean {
-  const old = mountAt(spec, data.target)
+  const old = findMountAt(spec, data.target)
   if (old === undefined || mount === undefined) return false
   const slots = data.slots.length > 0 ? data.slots : [1]
   return slots.every((slot) =>

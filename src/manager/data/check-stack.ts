@@ -5,7 +5,7 @@ import { countNeededCopies, isNewTo, findDuplicateServices, wantsOneCopy } from 
 import { askNodes, summarizeSearch, type SearchResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
-import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
+import { mayHaveData, describeMismatch, formatWriter } from '../../model/volumes/data-check.js'
 import { wrongState } from '../../model/errors.js'
 import {
   isChosen,
@@ -120,7 +120,7 @@ function judgeKnown(
     if (isAbandoned(view, copy) && wasPruned(copy, facts)) continue
     // A running task may have renewed its marker since the node responded.
     if (listTasksUsing(view, volume, node.id).some(isRunning)) continue
-    const mismatch = mismatchText(volume, getHostname(node), facts, { marker: copy.marker })
+    const mismatch = describeMismatch(volume, getHostname(node), facts, { marker: copy.marker })
     if (mismatch !== undefined) refusals.push(mismatch)
   }
 
@@ -207,7 +207,7 @@ function describeOtherWriters(uses: readonly Use[], responses: readonly SearchRe
   const refusals: string[] = []
   for (const { node, facts } of responses) {
     if (facts?.writer === undefined) continue
-    const refusal = writerText(use.mount, getHostname(node), facts.writer)
+    const refusal = formatWriter(use.mount, getHostname(node), facts.writer)
     refusals.push(addScratchRemedy(refusal, use))
   }
   return refusals

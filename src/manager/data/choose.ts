@@ -25,7 +25,7 @@ import {
   isDesired,
   isStopping,
   mayRun,
-  newestTask,
+  findNewestTask,
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -209,7 +209,7 @@ function chooseAnonymousDataNode(
 function preferScratchNode(task: Task, choice: Choice, context: ChoiceContext): Choice {
   if (choice.kind !== 'anywhere') return choice
   const { view, placed, explainUnfit, fitsWithout } = context
-  const lastTask = newestTask(placed(replicaName(task)).filter(hasStarted))
+  const lastTask = findNewestTask(placed(replicaName(task)).filter(hasStarted))
   if (lastTask?.nodeId === undefined) return choice
   // The last task had no files on its node's disk.
   if (lastTask.status.data?.localMounts?.length === 0) return choice

@@ -26,7 +26,7 @@ import {
   type Task,
   type LockedVolume,
 } from '../../model/objects.js'
-import { earlierReleases } from '../../model/services/releases.js'
+import { listEarlierReleases } from '../../model/services/releases.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
@@ -333,7 +333,7 @@ export function wasPruned({ type, marker, isUnconfirmed }: LocalVolume, facts: D
 /** Returns the spec of a replica's next task, which may be that of an earlier release. */
 export function findReplicaSpec(view: View, replica: string): Service['spec'] | undefined {
   const service = findReplicaService(view, replica)
-  if (service === undefined || earlierReleases(service).length === 0) return service?.spec
+  if (service === undefined || listEarlierReleases(service).length === 0) return service?.spec
   const task = view.tasks.by('service', service.id).find((task) => replicaName(task) === replica)
   if (task === undefined) return service.spec
   return findSuccessorRelease(view, task)?.spec ?? service.spec

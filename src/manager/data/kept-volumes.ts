@@ -4,8 +4,13 @@ import { isDatabaseDirectory } from '../../model/volumes/database-directories.js
 import { volumeKey } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, KeptVolume, Service, Task } from '../../model/objects.js'
-import { mountAt } from '../../model/volumes/service-data.js'
-import { isCandidate, isMarkedForRemoval, isRunning, newestTask } from '../../model/tasks/task-predicates.js'
+import { findMountAt } from '../../model/volumes/service-data.js'
+import {
+  isCandidate,
+  isMarkedForRemoval,
+  isRunning,
+  findNewestTask,
+} from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
 import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
@@ -52,7 +57,7 @@ function listLaterTasks(tasks: readonly Task[], owner: Task): readonly Task[] {
   const hasRun = (task: Task) => isRunning(task) || task.status.container?.volumes !== undefined
   return tasks
     .filter((task) => task !== owner && task.slot === owner.slot && !isCandidate(task) && hasRun(task))
-    .filter((task) => newestTask([owner, task]) === task)
+    .filter((task) => findNewestTask([owner, task]) === task)
 }
 
 function hasVolume(task: Task, name: string): boolean {
@@ -74,7 +79,7 @@ function judgeVolume(
   if (replicas > 1 || mustComplete(view, service)) return undefined
   const isData = isKnownData(service, target)
   const volume = { name, target, state: 'unchecked' } as const
-  const [next] = later.toSorted((a, b) => (newestTask([a, b]) === a ? 1 : -1))
+  const [next] = later.toSorted((a, b) => (findNewestTask([a, b]) === a ? 1 : -1))
   // No task has followed. The volume is left behind only if the service was scaled to 0.
   if (next === undefined) {
     const isScaledAway = replicas === 0 && owner.slot === 1 && isMarkedForRemoval(owner)
@@ -83,7 +88,8 @@ function judgeVolume(
   // An update has replaced the task.
   if (!isSameContainer(owner.spec, next.spec)) {
     // `skep deploy` swaps an anonymous volume for a named one only with the user's consent.
-    const isAgreed = next.origin?.fromCompose === true && mountAt({ TaskTemplate: next.spec }, target)?.Source
+    const isAgreed =
+      next.origin?.fromCompose === true && findMountAt({ TaskTemplate: next.spec }, target)?.Source
     return isData && !isAgreed ? volume : undefined
   }
   // The same container has restarted without its volume, for example on another node.

@@ -16,7 +16,7 @@ import {
   type ReplicaIdentity,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
+import { listCommonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { getPlacement } from '../policy/placement.js'
@@ -234,7 +234,7 @@ export function getVolumeGroup(view: View, task: Task): VolumeGroup {
   const keys = new Set<string>()
   // Iterating a Set also visits the members added during the loop, so this finds the whole group.
   for (const { spec } of members) {
-    for (const key of commonVolumeKeys(spec)) {
+    for (const key of listCommonVolumeKeys(spec)) {
       if (keys.has(key) || isNonLocal(view, key)) continue
       keys.add(key)
       for (const other of view.services.by('localVolume', key).filter(isMember)) members.add(other)

@@ -12,7 +12,7 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
-import { earlierReleases, getRelease } from '../../model/services/releases.js'
+import { listEarlierReleases, getRelease } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -99,7 +99,7 @@ export function mountsCopy(service: Service, replica: string, copy: VolumeName):
 
 /** Returns the service with the spec that this replica runs. During an update, that may be an earlier release's. */
 export function getReplicaVersion(view: View, service: Service, replica: string): Service {
-  if (earlierReleases(service).length === 0) return service
+  if (listEarlierReleases(service).length === 0) return service
   const tasks = view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica)
   const current = findCurrentTask(tasks)
   if (current === undefined || !isLive(current)) return service

@@ -11,7 +11,7 @@ import {
   isActiveTask,
   isMarkedForRemoval,
   isRunning,
-  newestTask,
+  findNewestTask,
 } from '../../model/tasks/task-predicates.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View, TimedView } from '../../store/store.js'
@@ -65,7 +65,7 @@ function listTasksOfCopies(view: View, copies: readonly LocalVolume[]): readonly
   )
   const following: Task[] = []
   for (const replicaTasks of groupBy(tasks, replicaName).values()) {
-    const task = newestTask(replicaTasks)
+    const task = findNewestTask(replicaTasks)
     if (task === undefined || isMarkedForRemoval(task)) continue
     if (isActiveTask(task) || !endedByItself(task)) following.push(task)
   }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { requiredNodes } from '../../model/placement/constraint.js'
+import { listRequiredNodes } from '../../model/placement/constraint.js'
 import {
   isChosen,
   isTemplate,
@@ -7,7 +7,7 @@ import {
   volumeKey,
   type LocalMount,
 } from '../../model/volumes/local-volumes.js'
-import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
+import { listCommonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { listCopies, getCopyHostname, findReplicaService } from './copies.js'
@@ -106,12 +106,12 @@ function listLooseMountNotes(
   path: string,
   services: readonly ServiceSpec[],
 ): readonly Note[] {
-  const keys = commonVolumeKeys(writer)
+  const keys = listCommonVolumeKeys(writer)
   const isApart = (spec: ServiceSpec) =>
     spec.Mode?.Global === undefined &&
     spec.Labels?.['skep.affinity'] === undefined &&
-    !requiredNodes(spec).some((node) => requiredNodes(writer).includes(node)) &&
-    !commonVolumeKeys(spec).some((key) => keys.includes(key))
+    !listRequiredNodes(spec).some((node) => listRequiredNodes(writer).includes(node)) &&
+    !listCommonVolumeKeys(spec).some((key) => keys.includes(key))
   const seesFiles = ({ Type, Source = '', ReadOnly }: Mount) =>
     Type === 'bind' &&
     (isWithin(Source, path) || (ReadOnly === true && Source !== '/' && isWithin(path, Source)))

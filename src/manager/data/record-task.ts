@@ -14,7 +14,7 @@ import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { LocalVolume, RecordedMount, Service, Task } from '../../model/objects.js'
 import { oneOffLabel } from '../../model/services/one-off.js'
 import { isGlobal } from '../../model/services/service-mode.js'
-import { isAssigned, isDesired, mayRun, newestTask } from '../../model/tasks/task-predicates.js'
+import { isAssigned, isDesired, mayRun, findNewestTask } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 import { listExpectedData } from './choose.js'
@@ -82,7 +82,7 @@ function listMountsToRecord(view: View, task: Task): readonly LocalMount[] {
 /** Whether a newer task of the same slot has started. */
 function isSuperseded(view: View, task: Task): boolean {
   const started = view.tasks.by('slot', slotKey(task)).filter(hasStarted)
-  return newestTask([task, ...started]) !== task
+  return findNewestTask([task, ...started]) !== task
 }
 
 /** Records that the task's slot uses the mount's files on this node. */

@@ -14,12 +14,12 @@ import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
 import type { Task } from '../../model/objects/task.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import { earlierReleases } from '../../model/services/releases.js'
+import { listEarlierReleases } from '../../model/services/releases.js'
 import {
-  mountAt,
+  findMountAt,
   mountName,
   mountLocation,
-  protectedMounts,
+  listProtectedMounts,
   type ServiceData,
   type StoredData,
 } from '../../model/volumes/service-data.js'
@@ -50,7 +50,7 @@ export function listServicesWithData(
   const isWanted = ({ spec }: Service | RemovedService) =>
     stack === undefined ||
     getStackName({ spec }) === stack ||
-    (sources.length > 0 && protectedMounts(spec).some(isAskedFor))
+    (sources.length > 0 && listProtectedMounts(spec).some(isAskedFor))
   const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
   const isOnlyStack = stack !== undefined && sources.length === 0
   const existing = isOnlyStack ? view.services.by('stack', stack) : view.services.list()
@@ -102,7 +102,7 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
   const replica = buildReplicaIdentity(service, recorded.slot)
   const hasTheData = (mount: Mount) =>
     isSameData(getDataId(mount, replica), { ...copy, subpath: recorded.subpath })
-  const currentMount = mountAt(service.spec, recorded.target)
+  const currentMount = findMountAt(service.spec, recorded.target)
   if (currentMount !== undefined) return !hasTheData(currentMount)
 
   // Nothing is mounted at that path now. The data is still in use if another service, or another path, has it.
@@ -152,7 +152,7 @@ export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
   const due = copy.mountedBy.filter(({ isAbandoned, serviceName }) => {
     if (!isAbandoned) return false
     const service = findReplicaService(tx, serviceName)
-    return service !== undefined && earlierReleases(service).length === 0
+    return service !== undefined && listEarlierReleases(service).length === 0
   })
   if (due.length === 0) return
 
@@ -185,7 +185,7 @@ export function rememberService(tx: Tx, service: Service): void {
 function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
   const stack = getStackName({ spec })
   if (stack === undefined || isOneOff(spec)) return false
-  const withData = protectedMounts(spec).map(getMountTarget)
+  const withData = listProtectedMounts(spec).map(getMountTarget)
   return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
     .filter((mount) => !withData.includes(getMountTarget(mount)))
     .some(
@@ -213,7 +213,7 @@ function collectStoredData(
   }
 
   const stored: StoredData[] = []
-  for (const mount of protectedMounts(service.spec)) {
+  for (const mount of listProtectedMounts(service.spec)) {
     const mountUses = uses.filter(({ copy, slot }) => {
       const id = getDataId(mount, buildReplicaIdentity(service, slot))
       return isSameData(id, { ...copy, subpath: id.subpath })

@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import {
-  grantsOfKind,
+  listGrantsOfKind,
   isForbiddenGrant,
   isNamedAfter,
   isValidGrant,
@@ -10,7 +10,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { hasOnlyPlaceholders } from '../../model/services/template.js'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import type { View } from '../../store/store.js'
 
 /**
@@ -142,7 +142,7 @@ export const smallSpec: Rule<object> = (spec) =>
   jsonBytes(spec) <= most.specBytes
     ? undefined
     : refuse(
-        `it has ${byteText(jsonBytes(spec))}, but may have ${byteText(most.specBytes)}`,
+        `it has ${formatBytes(jsonBytes(spec))}, but may have ${formatBytes(most.specBytes)}`,
         'Move large values into configs',
       )
 
@@ -213,7 +213,7 @@ export const ownName: Rule<string> = (name, { stack }) =>
     : refuse(`${name} is not a name of this stack`, `Start it with ${stack}_`)
 
 export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): readonly string[] {
-  return [...grantsOfKind(view.stacks.get(stack)?.grants, kind), ...grantsOfKind(assumed, kind)]
+  return [...listGrantsOfKind(view.stacks.get(stack)?.grants, kind), ...listGrantsOfKind(assumed, kind)]
 }
 
 export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): RuleRemedy {

@@ -20,7 +20,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../model/spec/index.js'
-import { byteText, parseBytes } from '../../model/text/units.js'
+import { formatBytes, parseBytes } from '../../model/text/units.js'
 import { listRevisions } from '../policy/revisions.js'
 import { objectLabels, workloadLabels } from './label-rules.js'
 import { mountRule, plainPath } from './mount-rules.js'
@@ -236,7 +236,7 @@ const task = fields<TaskSpec>({
       compress: free,
       labels: free,
       // The engine holds this buffer in memory, and tries to rename each of these files when it rotates.
-      'max-buffer-size': parsed(parseBytes, between(1, 2 ** 25, byteText)),
+      'max-buffer-size': parsed(parseBytes, between(1, 2 ** 25, formatBytes)),
       'max-file': parsed(Number, between(1, 100)),
       'max-size': free,
       mode: free,

@@ -1,6 +1,6 @@
 import { createdClusterMs, type Task } from '../../model/objects.js'
 import type { Attempt } from '../../model/stacks/deployment.js'
-import { howItEnded } from '../../model/tasks/task-end.js'
+import { describeTaskEnd } from '../../model/tasks/task-end.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/schema.js'
 import { sameButPlacement } from '../policy/same-spec.js'
@@ -44,7 +44,7 @@ export function listIncidents(view: View, { stack, attempt }: Attempted): Incide
     add(
       'died',
       task,
-      `a task died during this deployment: it ${howItEnded(task, view.nodes.get(task.nodeId))}`,
+      `a task died during this deployment: it ${describeTaskEnd(task, view.nodes.get(task.nodeId))}`,
     )
   }
   return [...incidents.values()]

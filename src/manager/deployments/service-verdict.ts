@@ -7,7 +7,7 @@ import {
   isCandidate,
   isLive,
   isRunning,
-  newestTask,
+  findNewestTask,
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
 import { isPaused, isRollback, isUpdating } from '../../model/services/update-state.js'
@@ -79,7 +79,7 @@ export function explainFailure(view: View, service: Service, nowMs: number): Dep
 function explainDownReplicas(view: View, service: Service, nowMs: number): DeploymentCause {
   const slots = listSlotStates(view, collectSlotFacts(view, service, nowMs))
   const endedTasks = slots.map(({ ended }) => ended).filter((task) => task !== undefined)
-  const task = newestTask(endedTasks)
+  const task = findNewestTask(endedTasks)
   if (task !== undefined && endedByItself(task)) return findTaskCause(view, service, task)
   return {
     kind: 'stalled',
@@ -151,7 +151,7 @@ function findFailedRestart(tasks: readonly Task[]): Task | undefined {
   if (candidate?.restart === undefined || isRunning(candidate)) return undefined
   // The user has restarted the service again, so earlier failures no longer count.
   if (candidate.requested?.retry) return undefined
-  return newestTask(tasks.filter((task) => isCandidate(task) && hasFailed(task)))
+  return findNewestTask(tasks.filter((task) => isCandidate(task) && hasFailed(task)))
 }
 
 /** Decides whether enough replicas run, whichever release they have. */

@@ -5,7 +5,7 @@ import type { Config, Secret, Task } from '../../model/objects.js'
 import { isAssigned, isDead } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/store.js'
-import { fileRefs, type AssignedTask, type FileRef } from '../../model/tasks/assigned-task.js'
+import { listFileRefs, type AssignedTask, type FileRef } from '../../model/tasks/assigned-task.js'
 import type { AssignmentChange, FileAssignment } from '../../wire/index.js'
 import { toCsiVolume, findUncertainty, findPublishStatus } from '../policy/cluster-volumes.js'
 
@@ -76,11 +76,11 @@ export class AssignmentSet {
           this.#tasks.delete(id)
           this.#volumes.delete(id)
           tasks.push({ op: 'remove', kind: 'task', id })
-          maybeUnused.push(...fileRefs(sent))
+          maybeUnused.push(...listFileRefs(sent))
           continue
         }
         if (needsFiles(task)) files.push(...this.#addFiles(task))
-        else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
+        else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...listFileRefs(sent))
         if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
           tasks.push({ op: 'update', kind: 'task', task: buildTaskAssignment(this.#view, task) })
         }
@@ -115,7 +115,7 @@ export class AssignmentSet {
   /** Returns the task's secrets and configs that the node lacks, and records them as sent. */
   #addFiles(task: Task): AssignmentChange[] {
     const changes: AssignmentChange[] = []
-    for (const ref of fileRefs(task)) {
+    for (const ref of listFileRefs(task)) {
       if (this.#files.has(fileKey(ref))) continue
       const file = fileAssignment(this.#view, ref)
       if (file === undefined) continue
@@ -127,7 +127,7 @@ export class AssignmentSet {
 
   #release(refs: readonly FileRef[]): AssignmentChange[] {
     if (refs.length === 0) return []
-    const needed = new Set([...this.#tasks.values()].filter(needsFiles).flatMap(fileRefs).map(fileKey))
+    const needed = new Set([...this.#tasks.values()].filter(needsFiles).flatMap(listFileRefs).map(fileKey))
     const changes: AssignmentChange[] = []
     for (const ref of refs) {
       if (needed.has(fileKey(ref))) continue

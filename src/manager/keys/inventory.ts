@@ -1,4 +1,4 @@
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import {
   hasReached,
   keyKinds,
@@ -39,7 +39,7 @@ export type StoredKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'
 export function listStoredKeys({ view, parts }: KeySource, nowMs: number): readonly StoredKey[] {
   const finders = { ...ofCore }
   for (const { keys } of parts) Object.assign(finders, keys)
-  const cluster = existingCluster(view)
+  const cluster = requireCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)
 
   const storedKeys: StoredKey[] = []
@@ -65,7 +65,7 @@ export function listStoredKeys({ view, parts }: KeySource, nowMs: number): reado
  * An attacker with the old root could pose as a manager, so no other key is made while a node still trusts that root.
  */
 export function planNextStep(view: View, keys: readonly StoredKey[]) {
-  const last = existingCluster(view).keyRotation?.step
+  const last = requireCluster(view).keyRotation?.step
   const step = last && rotationSteps[rotationSteps.indexOf(last) + 1]
   if (step === undefined) return undefined
   const awaited = keys.filter((key) => step === 'finish' || (step === 'swarm' && key.step === 'root'))

@@ -1,7 +1,7 @@
 import { mayComplete } from '../../model/stacks/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { hasCompleted, hasDialledPorts, newestTask } from '../../model/tasks/task-predicates.js'
+import { hasCompleted, hasDialledPorts, findNewestTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { listGoodDeployments } from '../policy/deployments.js'
@@ -23,7 +23,7 @@ export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, t
 export function hasCompletedBefore(view: View, service: Service): boolean {
   if (service.cron !== undefined) return false
   const isOfRelease = ({ spec }: Task) => sameButPlacement(spec, service.spec.TaskTemplate ?? {})
-  const last = newestTask(view.tasks.by('service', service.id).filter(isOfRelease))
+  const last = findNewestTask(view.tasks.by('service', service.id).filter(isOfRelease))
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
   if (!mustComplete(view, service)) return false
   const deployments = listGoodDeployments(view, getStackName(service))

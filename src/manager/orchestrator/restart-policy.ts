@@ -11,7 +11,7 @@ import {
   isDead,
   isDesired,
   isMonitored,
-  newestTask,
+  findNewestTask,
   runsOnlyOnce,
 } from '../../model/tasks/task-predicates.js'
 import { getRestartRules, statusTimeMs } from './spec.js'
@@ -81,7 +81,7 @@ export function hasCompletedRun(task: Task, ranMs: number | undefined): boolean 
  */
 export function followsCompletedRun(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
   if (restart?.quickFailures !== 0) return false
-  const last = newestTask(tasks.filter((other) => !isDesired(other)))
+  const last = findNewestTask(tasks.filter((other) => !isDesired(other)))
   return last !== undefined && last.specVersion === specVersion && mayHaveCompletedRun(last)
 }
 

@@ -2,7 +2,7 @@ import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { Release, Service, Task } from '../../model/objects.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Patch } from '../../store/action.js'
@@ -33,7 +33,7 @@ function newTaskBytes(service: Service, { spec, registryAuth = '' }: Release): n
 
 /** Returns how many new tasks of the service fit in one transaction, at least one. */
 export function tasksPerTransaction(service: Service): number {
-  const bytes = Math.max(...liveReleases(service).map((release) => newTaskBytes(service, release)))
+  const bytes = Math.max(...listLiveReleases(service).map((release) => newTaskBytes(service, release)))
   return Math.max(1, Math.min(maxChanges, Math.floor(maxBytes / bytes)))
 }
 

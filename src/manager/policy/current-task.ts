@@ -8,7 +8,7 @@ import {
   isLive,
   isMarkedForRemoval,
   isRunning,
-  newestTask,
+  findNewestTask,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
@@ -22,7 +22,7 @@ export function findCurrentTask(tasks: readonly Task[]): Task | undefined {
   const committed = tasks.filter(({ rollout }) => rollout?.role === undefined)
   const live = committed.filter(isLive)
   // Only `skep migrate` can bring several live ones.
-  const current = live.find(isRunning) ?? newestTask(live) ?? newestTask(committed)
+  const current = live.find(isRunning) ?? findNewestTask(live) ?? findNewestTask(committed)
   return current === undefined || isMarkedForRemoval(current) ? undefined : current
 }
 

@@ -1,9 +1,14 @@
 // Finds the ports and objects that earlier releases keep, although the newest spec no longer names them.
 import { isDeepStrictEqual } from 'node:util'
-import { publishedText } from '../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import type { Release, Service } from '../../model/objects.js'
-import { earlierReleases, isHeldBack, liveReleases, getRelease } from '../../model/services/releases.js'
-import { publishedRoute, listAccessRules } from '../../model/services/sites.js'
+import {
+  listEarlierReleases,
+  isHeldBack,
+  listLiveReleases,
+  getRelease,
+} from '../../model/services/releases.js'
+import { findPublishedRoute, listAccessRules } from '../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { isDesired } from '../../model/tasks/task-predicates.js'
@@ -16,7 +21,7 @@ import type { Tx, View } from '../../store/store.js'
  */
 export function listSpecsInUse(view: View, service: Service): readonly Service['spec'][] {
   const specs = [service.spec]
-  for (const release of earlierReleases(service)) {
+  for (const release of listEarlierReleases(service)) {
     if (isReleaseInUse(view, service, release)) specs.push(release.spec)
   }
   return specs
@@ -37,7 +42,7 @@ function isReleaseInUse(view: View, service: Service, release: Release): boolean
 export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
   for (const service of tx.services.unsorted()) {
     if (isHeldBack(service) || !tx.visibility.includes(getStackName(service))) continue
-    if (earlierReleases(service).some(({ spec }) => uses(spec)))
+    if (listEarlierReleases(service).some(({ spec }) => uses(spec)))
       tx.update('services', service.id, { good: undefined, slotReleases: undefined })
   }
 }
@@ -62,9 +67,9 @@ export function listKeptPorts(view: View, service: Service): readonly PortConfig
   const kept: PortConfig[] = []
   for (const port of earlierPorts) {
     if (findReleaseWithPort(service, port) === undefined) continue
-    const published = publishedText(port)
+    const published = formatPublishedPort(port)
     // The newest release that publishes a port owns it.
-    if (allPorts.find((other) => publishedText(other) === published) !== port) continue
+    if (allPorts.find((other) => formatPublishedPort(other) === published) !== port) continue
     // Another service may take the port, so that one deployment can move it.
     if (view.services.by('publishedPort', published).some(({ id }) => id !== service.id)) continue
     if (bypassesAccessRules(service, port)) continue
@@ -76,13 +81,13 @@ export function listKeptPorts(view: View, service: Service): readonly PortConfig
 /** Whether clients could reach a site through this port, and so avoid its password or its list of allowed addresses. */
 function bypassesAccessRules(service: Service, port: PortConfig): boolean {
   if (listAccessRules(service.spec.Labels).length === 0) return false
-  return liveReleases(service).some(({ spec }) =>
-    publishedRoute({ ...spec, EndpointSpec: { Ports: [port] } }),
+  return listLiveReleases(service).some(({ spec }) =>
+    findPublishedRoute({ ...spec, EndpointSpec: { Ports: [port] } }),
   )
 }
 
 /** Returns the earlier release to which a port of `Service.earlierEndpoints` belongs. */
 export function findReleaseWithPort(service: Service, port: PortConfig): Release | undefined {
   const endpoint = service.earlierEndpoints?.find(({ ports }) => ports.includes(port))
-  return earlierReleases(service).find(({ spec }) => isDeepStrictEqual(spec.EndpointSpec, endpoint?.spec))
+  return listEarlierReleases(service).find(({ spec }) => isDeepStrictEqual(spec.EndpointSpec, endpoint?.spec))
 }

@@ -3,8 +3,8 @@ import { getCluster } from '../../model/cluster/cluster-of.js'
 import { getLocalDigest, localDigestOfTask, type FoundImage } from '../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/placement/platform.js'
-import { progressText } from '../../model/images/pull-progress.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { formatProgress } from '../../model/images/pull-progress.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import { isDesired, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
@@ -130,7 +130,7 @@ export function describeImageWait(view: View, service: Service): string | undefi
 /** Formats the progress or the last failure of a transfer, in parentheses after a space. Empty if there is neither. */
 export function describeTransfer({ transfers, failures }: LocalImage, nodeId: string): string {
   const { doneBytes = 0, totalBytes = 0 } = transfers[nodeId] ?? {}
-  const text = totalBytes > 0 ? progressText(doneBytes, totalBytes) : failures[nodeId]
+  const text = totalBytes > 0 ? formatProgress(doneBytes, totalBytes) : failures[nodeId]
   return text === undefined ? '' : ` (${text})`
 }
 
@@ -147,7 +147,7 @@ export function listImagesToSave(view: View): readonly LocalImage[] {
   const digests = new Set(
     view.services
       .list()
-      .flatMap(liveReleases)
+      .flatMap(listLiveReleases)
       .flatMap(({ spec }) => getLocalDigest(spec) ?? []),
   )
   return [...digests].flatMap((id) => view.localImages.get(id) ?? [])

@@ -1,6 +1,6 @@
 import { groupBy } from '../../env/group-by.js'
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
-import { storedSpecs } from '../../model/services/releases.js'
+import { listStoredSpecs } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
 import { keepPublishOptions } from './publish-options.js'
@@ -26,7 +26,7 @@ export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
   const specs: WithName<ServiceSpec>[] = []
   for (const service of view.services.unsorted()) {
-    specs.push(...storedSpecs(service))
+    specs.push(...listStoredSpecs(service))
     // Scaling replaces the previous spec, but users still expect the last version to be there.
     const image = getImage(service.spec)
     const former = listRevisions(view, service.id).findLast(({ spec }) => getImage(spec) !== image)

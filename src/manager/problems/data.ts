@@ -22,8 +22,8 @@ import {
   type Task,
   type VolumeMove,
 } from '../../model/objects.js'
-import { mountAt } from '../../model/volumes/service-data.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { findMountAt } from '../../model/volumes/service-data.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import { argv, commandLine, inline } from '../../model/text/shell.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { isRollback } from '../../model/services/update-state.js'
@@ -60,7 +60,7 @@ export function findDroppedDataProblems(view: View, services: readonly Service[]
         if (service === undefined || isAbandoned) return []
         const { previousSpec = {} } = service
         const hostname = getCopyHostname(view, copy)
-        const before = mountAt(previousSpec, target)
+        const before = findMountAt(previousSpec, target)
         // After a rollback, the previous spec is the one that the user has rejected.
         const hadIt =
           before !== undefined &&
@@ -194,7 +194,7 @@ export function findFailedInitProblems(view: View): readonly Problem[] {
 }
 
 function mayMountLocally(service: Service): boolean {
-  return liveReleases(service).some(({ spec }) => listSpecMounts(spec).length > 0)
+  return listLiveReleases(service).some(({ spec }) => listSpecMounts(spec).length > 0)
 }
 
 /** How long the status notes that a task has started on a replaced directory. */

@@ -6,7 +6,7 @@ import { getFallbackRelease, getRelease } from '../../model/services/releases.js
 import { isJob } from '../../model/services/service-mode.js'
 import { argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { causeSentence } from '../../model/tasks/task-end.js'
+import { describeCause } from '../../model/tasks/task-end.js'
 import { hasCompleted, isRunning } from '../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
@@ -165,15 +165,15 @@ function culpritText(
   culpritProblem: Problem | undefined,
 ): string {
   const [service] = view.services.by('name', cause.serviceName.toLowerCase())
-  if (service === undefined || culpritProblem === undefined) return causeSentence(cause)
+  if (service === undefined || culpritProblem === undefined) return describeCause(cause)
   const { state, reason } = computeServiceState(view, service, nowMs)
   // This reason begins with the replica's name.
   if (state === 'failing' || state === 'exited') return reason
   // The service may have had another update since the deployment.
   const latest = service.updateStatus?.cause
-  if (latest && state === 'rolled-back') return `${causeSentence(latest)}. It was rolled back`
+  if (latest && state === 'rolled-back') return `${describeCause(latest)}. It was rolled back`
   if (latest && isPaused(service) && !isRollback(service))
-    return `${causeSentence(latest)}. Its update is paused`
+    return `${describeCause(latest)}. Its update is paused`
   return culpritProblem.text
 }
 

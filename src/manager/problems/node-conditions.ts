@@ -1,6 +1,6 @@
 import { groupBy } from '../../env/group-by.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
-import { portKeptMinutes, publishedText } from '../../model/networks/host-ports.js'
+import { portKeptMinutes, formatPublishedPort } from '../../model/networks/host-ports.js'
 import { getHostname, type Node, type Task } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
@@ -80,7 +80,7 @@ function listAffectedServices(
 
   const names: string[] = []
   for (const service of view.services.unsorted()) {
-    const ports = service.endpoint?.ports.filter((published) => publishedText(published) === port) ?? []
+    const ports = service.endpoint?.ports.filter((published) => formatPublishedPort(published) === port) ?? []
     // The routing mesh needs its port on every node. A port in host mode is needed only where a task runs.
     if (ports.some(({ PublishMode }) => PublishMode !== 'host' || local.has(service)))
       names.push(service.spec.Name)

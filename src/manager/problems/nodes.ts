@@ -1,7 +1,7 @@
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { isOnDataPath, tunnelPort } from '../../model/networks/data-path.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
-import { pressureText, type DiskPressure } from '../../model/nodes/disk.js'
+import { formatPressure, type DiskPressure } from '../../model/nodes/disk.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
 import { argv, commandLine, inline } from '../../model/text/shell.js'
@@ -13,7 +13,7 @@ import {
 } from '../../model/cluster/simulated-nodes.js'
 import { isProxy } from '../../model/services/sites.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, findSuspects, type LostLink } from '../policy/broken-networks.js'
 import { hasRejoined, restoreGoal, findReplicaService } from '../data/copies.js'
@@ -222,7 +222,7 @@ const isOverlay = (view: View, id: string) => (view.networks.get(id)?.spec.Drive
 function usesDataPath(view: View): boolean {
   return view.services
     .unsorted()
-    .flatMap(liveReleases)
+    .flatMap(listLiveReleases)
     .some(
       ({ spec }) =>
         spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode !== 'host') === true ||
@@ -247,7 +247,7 @@ function diskProblem(
     id: problemId('disk', node.id, pressure.level, pressure.path, Number(hasPaused)),
     kind: 'disk-pressure',
     nodeId: node.id,
-    text: `${effect}, because ${pressureText(pressure)}`,
+    text: `${effect}, because ${formatPressure(pressure)}`,
     remedies: [
       ...(node.witness === true ? [] : [prune]),
       { text: `Enlarge the disk, or delete files on ${host}. The node recovers by itself.` },

@@ -8,7 +8,7 @@ import { neverStarted } from '../../model/tasks/task-failure.js'
 import { hasCompleted, isActiveTask, lacksAddress, getPortFault } from '../../model/tasks/task-predicates.js'
 import { taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
-import { counted } from '../../model/text/units.js'
+import { formatCount } from '../../model/text/units.js'
 import { isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -93,7 +93,7 @@ export function findStoppingWarnings(view: View): readonly Warning[] {
       tasks.map(({ nodeId }) => view.nodes.get(nodeId)?.description?.Hostname ?? nodeId ?? ''),
     )
     const grace = formatDuration(tasks.reduce((longest, task) => Math.max(longest, getGracePeriod(task)), 0))
-    const text = `the removed service ${name} still has ${counted(tasks.length, 'container')} on ${[...hosts].sort().join(', ')}, with a stop grace period of ${grace}`
+    const text = `the removed service ${name} still has ${formatCount(tasks.length, 'container')} on ${[...hosts].sort().join(', ')}, with a stop grace period of ${grace}`
     return { text, services: [name] }
   })
 }

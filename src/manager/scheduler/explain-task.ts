@@ -5,7 +5,7 @@ import { createdClusterMs, type Service, type Task } from '../../model/objects.j
 import type { Strategy } from '../policy/placement.js'
 import { getDependencyWait } from '../../model/services/releases.js'
 import { isGlobal } from '../../model/services/service-mode.js'
-import { isDesired, isRunning, runsAsDesired, newestTask } from '../../model/tasks/task-predicates.js'
+import { isDesired, isRunning, runsAsDesired, findNewestTask } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { waitText } from '../data/waits.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
@@ -165,6 +165,6 @@ function explainStartDelay(task: Task, view: View, nowMs: number): string {
   const waitMs = task.createdAtMs + delayMs - nowMs
   if (waitMs <= 0) return 'and starts when the task before it has stopped'
   const when = `and starts in ${Math.ceil(waitMs / 1000)} s`
-  const err = newestTask(listOtherSlotTasks(view, task))?.status.err ?? ''
+  const err = findNewestTask(listOtherSlotTasks(view, task))?.status.err ?? ''
   return err === '' ? when : `${when}, since the task before it ended with: ${err}`
 }

@@ -1,15 +1,15 @@
 import { memoize } from '../../env/memoize.js'
 import { foreignService, getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
-import { featuresOfLabels, type FeatureGate } from '../../model/cluster/cluster-version.js'
+import { listFeaturesOfLabels, type FeatureGate } from '../../model/cluster/cluster-version.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
-import { publishedText } from '../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import { localDigestOfTask } from '../../model/images/local-images.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
-import { pinTexts } from '../../model/placement/pins.js'
+import { listPinTexts } from '../../model/placement/pins.js'
 import { getPlacement, spreadDescriptors, type Strategy } from '../policy/placement.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
@@ -112,7 +112,7 @@ export function getRequirements(
     generics: listGenericResources(task),
     plugins: requiredPlugins(task, facts),
     constraints,
-    pins: pinTexts(
+    pins: listPinTexts(
       task.serviceAnnotations.labels,
       constraints,
       (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id,
@@ -199,7 +199,7 @@ function findPreparedNodes(task: Task, { view }: ClusterFacts): ReadonlySet<stri
 /** Returns the skepd features that a node must support to run this task correctly. */
 function listRequiredFeatures({ spec, serviceAnnotations }: Task): readonly FeatureGate[] {
   const labels = { ...serviceAnnotations.labels, ...spec.ContainerSpec?.Labels }
-  return featuresOfLabels(labels).filter(({ needsWorker }) => needsWorker)
+  return listFeaturesOfLabels(labels).filter(({ needsWorker }) => needsWorker)
 }
 
 type AffinityRequirements = Pick<
@@ -245,7 +245,7 @@ export function listHostPorts(task: Pick<Task, 'endpoint'>): readonly string[] {
   if (ports === undefined || ports.length === 0) return noPorts
   return ports
     .filter(({ PublishMode, PublishedPort }) => PublishMode === 'host' && (PublishedPort ?? 0) !== 0)
-    .map(publishedText)
+    .map(formatPublishedPort)
 }
 
 function listGenericResources(task: Task): ReadonlyMap<string, number> {

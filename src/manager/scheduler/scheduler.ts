@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { isExclusive, findNodePlugin, reclaimed } from '../../model/volumes/cluster-volumes.js'
+import { isExclusive, findNodePlugin, markReclaimed } from '../../model/volumes/cluster-volumes.js'
 import { fieldGroup } from '../../model/field-group.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
@@ -300,7 +300,7 @@ function publish(tx: Tx, volumeId: string, node: Node): void {
   const known = findPublishStatus(volume, node.id)
   const pluginNodeId = findNodePlugin(node, volume)?.NodeID ?? ''
   const status = known
-    ? reclaimed(known)
+    ? markReclaimed(known)
     : ({ nodeId: node.id, pluginNodeId, state: 'pending-publish', publishContext: {} } as const)
   if (status !== known) setPublishStatus(tx, volume, node.id, status)
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
-import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
-import { secretVariables } from '../../model/services/template.js'
+import { canonicalize, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
+import { listSecretVariables } from '../../model/services/template.js'
 import type { ObjectDigest } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
 
@@ -25,7 +25,7 @@ export function computeDigests(objects: SwarmObjects): readonly ObjectDigest[] {
       ),
     )
   return [
-    digest('spec', "the swarm's configuration", canonical(SwarmSpecSchema, swarm.Spec)),
+    digest('spec', "the swarm's configuration", canonicalize(SwarmSpecSchema, swarm.Spec)),
     digest('root', 'the root CA', swarm.TLSInfo.TrustRoot),
     digest('tokens', 'a join token', [swarm.JoinTokens.Worker, swarm.JoinTokens.Manager]),
     digest('unlock', 'the unlock key', unlockKey),
@@ -35,7 +35,7 @@ export function computeDigests(objects: SwarmObjects): readonly ObjectDigest[] {
       return digest(
         node.ID,
         `node ${getHostname(node)}`,
-        canonical(NodeSpecSchema, { ...node.Spec, Availability }),
+        canonicalize(NodeSpecSchema, { ...node.Spec, Availability }),
       )
     }),
     ...services.map(({ ID, Spec }) => {
@@ -64,7 +64,7 @@ export function describeChangesSince(
   }
   for (const { title } of known.values()) changes.push(`${title} was removed`)
   for (const { Spec } of objects.services) {
-    if (secretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
+    if (listSecretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
       changes.push(`service ${Spec.Name} has got {{secret}} in a variable, which Docker refuses`)
   }
   return changes

@@ -3,7 +3,7 @@ import { defaultDataPathPort, defaultSubnetSize } from '../../model/cluster/clus
 import { latestClusterVersion } from '../../model/cluster/cluster-version.js'
 import { statusAddress } from '../../model/nodes/node-address.js'
 import type { Cluster, Node, Tables } from '../../model/objects.js'
-import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
+import { canonicalize, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
 import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
@@ -65,7 +65,7 @@ function importCluster(
 ): NewObject<Cluster> {
   return {
     ...convertMeta(swarm),
-    spec: canonical(SwarmSpecSchema, swarm.Spec),
+    spec: canonicalize(SwarmSpecSchema, swarm.Spec),
     clusterVersion: latestClusterVersion,
     rootCa: {
       certPem: swarm.TLSInfo.TrustRoot,
@@ -90,7 +90,7 @@ function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
   const certificatePem = inventories.get(node.ID)?.certificatePem ?? ''
   return {
     ...convertMeta(node),
-    spec: canonical(NodeSpecSchema, node.Spec),
+    spec: canonicalize(NodeSpecSchema, node.Spec),
     role,
     description: node.Description,
     status: {

@@ -1,6 +1,6 @@
 // Builds the preview of a migration operation (switch to Skep, undo or finish): what it will do, and what blocks it.
 import { stopTimeoutSeconds } from '../../model/tasks/task-predicates.js'
-import { counted } from '../../model/text/units.js'
+import { formatCount } from '../../model/text/units.js'
 import {
   migrationPort,
   type Goal,
@@ -80,11 +80,11 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
   return {
     ...ofHosts,
     summary: [
-      `${counted(nodes.length, 'node')} (${counted(managers.length, 'manager')}), with labels and certificates`,
-      `${counted(services.length, 'service')}, ${counted(stacks.size, 'stack')} and ${counted(logins.length, 'registry login')}`,
-      `${counted(networks.length, 'network')}, ${counted(secrets.length, 'secret')} and ${counted(configs.length, 'config')}`,
+      `${formatCount(nodes.length, 'node')} (${formatCount(managers.length, 'manager')}), with labels and certificates`,
+      `${formatCount(services.length, 'service')}, ${formatCount(stacks.size, 'stack')} and ${formatCount(logins.length, 'registry login')}`,
+      `${formatCount(networks.length, 'network')}, ${formatCount(secrets.length, 'secret')} and ${formatCount(configs.length, 'config')}`,
       `The root CA${unlockKey === '' ? '' : ', the unlock key'} and the join tokens`,
-      `${counted(tasks.filter(isRunning).length, 'running task')}. Each restarts once, on its node, with its volumes but without its logs`,
+      `${formatCount(tasks.filter(isRunning).length, 'running task')}. Each restarts once, on its node, with its volumes but without its logs`,
     ],
     differences: [
       'A copy of /var/lib/docker/swarm no longer saves the swarm, because that directory will be gone. Change such backup jobs to "skep backup file"',
@@ -138,7 +138,7 @@ export function reportUndo(
   const ofHosts = reportHosts('undo', responses)
   return {
     ...ofHosts,
-    summary: [`${counted(hosts.length, 'node')}, with the services and settings from before the switch`],
+    summary: [`${formatCount(hosts.length, 'node')}, with the services and settings from before the switch`],
     differences: [
       ...constrained.map((placement) => describeConstraint(plan, placement)),
       ...describeInactiveHosts(hosts, now),
@@ -205,7 +205,9 @@ export function reportFinish(responses: HostResponses): MigrationReport {
   const late = hosts.filter(({ nodeId }) => (inventories.get(nodeId)?.phase ?? 'skep') !== 'skep')
   return {
     ...ofHosts,
-    summary: [`Docker's saved swarm on ${counted(hosts.length, 'host')}. Afterwards, --undo no longer works`],
+    summary: [
+      `Docker's saved swarm on ${formatCount(hosts.length, 'host')}. Afterwards, --undo no longer works`,
+    ],
     obstacles: [
       ...late.map(({ hostname }) => ({
         problem: `Host ${hostname} does not run Skep`,

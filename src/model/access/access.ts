@@ -55,7 +55,7 @@ export function isValidGrant(grant: string): boolean {
 
 /** Whether a well-formed grant would give access to the host, or to the containers of other stacks. */
 export function isForbiddenGrant(grant: string): boolean {
-  const paths = grantsOfKind([grant], 'mount').map((mount) => parseMountGrant(mount).path)
+  const paths = listGrantsOfKind([grant], 'mount').map((mount) => parseMountGrant(mount).path)
   return ['network=host', 'network=bridge'].includes(grant) || paths.some(isSystemPath)
 }
 
@@ -80,7 +80,7 @@ export function parseMountGrant(value: string) {
 }
 
 /** Returns the values of one kind among grants such as `port=443`. */
-export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
+export function listGrantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
   const prefix = `${kind}=`
   return grants.filter((grant) => grant.startsWith(prefix)).map((grant) => grant.slice(prefix.length))
 }

@@ -12,7 +12,7 @@ export function getCluster({ clusters }: ClusterView): Cluster | undefined {
 }
 
 /** Returns the cluster object. @throws {SwarmError} NotFound if this manager does not have it yet. */
-export function existingCluster(view: ClusterView): Cluster {
+export function requireCluster(view: ClusterView): Cluster {
   const cluster = getCluster(view)
   if (cluster === undefined) throw clusterError('NotFound', 'cluster not found')
   return cluster

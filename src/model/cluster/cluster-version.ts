@@ -36,7 +36,7 @@ const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn 
 )
 
 /** Returns the features that one of the labels belongs to. */
-export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
+export function listFeaturesOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
   return [...features, ...labelFeatures].filter((feature) =>
     feature.labels?.some((label) => Object.hasOwn(labels, label)),
   )

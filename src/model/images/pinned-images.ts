@@ -58,7 +58,7 @@ export function listManifests(index: Buffer): readonly string[] {
  * Returns the digests of the configs that belong to a registry's digest. A config names the content of each layer.
  * @param files untrusted manifests and indexes. Uses only those that can be reached from `digest` by their hashes.
  */
-export function provenConfigs(digest: string, files: readonly Buffer[]): readonly string[] {
+export function listProvenConfigs(digest: string, files: readonly Buffer[]): readonly string[] {
   const byDigest = new Map(files.map((file) => [computeDigest(file), file]))
   const top = byDigest.get(digest)
   if (top === undefined) return []

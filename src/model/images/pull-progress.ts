@@ -1,4 +1,4 @@
-import { byteText } from '../text/units.js'
+import { formatBytes } from '../text/units.js'
 
 /** A line of an engine's response to a pull. */
 export interface PullEvent {
@@ -24,11 +24,11 @@ export class PullProgress {
   get text(): string {
     const sum = (key: 'current' | 'total') =>
       [...this.#layers.values()].reduce((all, layer) => all + layer[key], 0)
-    return sum('total') === 0 ? 'no bytes yet' : progressText(sum('current'), sum('total'))
+    return sum('total') === 0 ? 'no bytes yet' : formatProgress(sum('current'), sum('total'))
   }
 }
 
 /** Formats the progress of an image on its way into an engine. */
-export function progressText(doneBytes: number, totalBytes: number): string {
-  return doneBytes < totalBytes ? `${byteText(doneBytes)} of ${byteText(totalBytes)}` : 'unpacking'
+export function formatProgress(doneBytes: number, totalBytes: number): string {
+  return doneBytes < totalBytes ? `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}` : 'unpacking'
 }

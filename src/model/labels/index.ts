@@ -1,5 +1,5 @@
 import { SwarmError } from '../errors.js'
-import { nearest } from '../text/nearest.js'
+import { findSimilarNames } from '../text/nearest.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
@@ -85,7 +85,7 @@ function explainRefusal(name: string, scope: LabelScope, rightScope: LabelScope 
     return `${name} is a label of ${owners[rightScope]}: ${whereToSet[rightScope]}`
   const stripPrefix = (label: string) => label.slice('skep.'.length)
   const knownNames = [...labelDefinitions.keys()].map(stripPrefix)
-  const [closest] = nearest(stripPrefix(name), knownNames)
+  const [closest] = findSimilarNames(stripPrefix(name), knownNames)
   const hint = closest === undefined ? '' : ` Did you mean skep.${closest}?`
   const page = scope === 'container' ? 'simulated' : 'labels'
   return `unknown label ${name}.${hint} docs/reference/${page}.md lists the labels of ${owners[scope]}`

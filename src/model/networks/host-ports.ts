@@ -19,10 +19,10 @@ export interface TakenPort extends Omit<WantedPort, 'at'> {
 }
 
 /** Formats a port as `80/tcp`. */
-export const portText = ({ port, protocol }: Omit<WantedPort, 'at'>): string => `${port}/${protocol}`
+export const formatPort = ({ port, protocol }: Omit<WantedPort, 'at'>): string => `${port}/${protocol}`
 
-export const publishedText = ({ PublishedPort: port = 0, Protocol }: PortConfig): string =>
-  portText({ port, protocol: Protocol || 'tcp' })
+export const formatPublishedPort = ({ PublishedPort: port = 0, Protocol }: PortConfig): string =>
+  formatPort({ port, protocol: Protocol || 'tcp' })
 
 /** How long Skep leaves a published port to a host process that had it first, in case that process is restarting. */
 export const portKeptMinutes = 5

@@ -127,7 +127,7 @@ export const withoutPrefix = (cidr: string): string => cidr.split('/')[0] ?? ''
  * Returns the intersection of two lists of addresses and subnets. If one list lies entirely within the other, returns
  * that same array, preferably `first`.
  */
-export function commonSubnets(first: readonly string[], second: readonly string[]): readonly string[] {
+export function listCommonSubnets(first: readonly string[], second: readonly string[]): readonly string[] {
   // Two subnets overlap only if one contains the other, so the intersection needs no new subnets.
   const fromFirst = selectCovered(first, second)
   if (fromFirst.length === first.length) return first

@@ -1,7 +1,7 @@
 import type { DiskSpace } from '../../env/io.js'
 import { wrongState } from '../errors.js'
 import { readLabel, type Labels } from '../labels/index.js'
-import { byteText } from '../text/units.js'
+import { formatBytes } from '../text/units.js'
 
 /**
  * A threshold of free space: `fraction` of the disk's size, but at most the fixed number of bytes or inodes.
@@ -61,11 +61,11 @@ export const isFull = (space: DiskSpace): boolean =>
   findWorstPressure([{ ...space, path: '' }])?.level === 'full'
 
 /** Returns a text such as `the disk of /var/lib/docker is almost full: less than 4 GiB of 80 GiB are free`. */
-export function pressureText(pressure: DiskPressure): string {
+export function formatPressure(pressure: DiskPressure): string {
   const { level, path, resource, total } = pressure
   const limit = hysteresisFactor * getThreshold(pressure)
   const amounts =
-    resource === 'bytes' ? `${byteText(limit)} of ${byteText(total)}` : `${limit} of ${total} inodes`
+    resource === 'bytes' ? `${formatBytes(limit)} of ${formatBytes(total)}` : `${limit} of ${total} inodes`
   return `the disk of ${path} is ${level}: less than ${amounts} are free`
 }
 
@@ -88,7 +88,7 @@ export function requireFreeSpace(space: DiskSpace, bytes: number, path: string):
   const usable = usableBytes(space)
   if (bytes <= usable) return
   throw wrongState(
-    `the disk of ${path} has room for ${byteText(usable)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
+    `the disk of ${path} has room for ${formatBytes(usable)}, but ${formatBytes(bytes)} are needed: run 'skep prune', or enlarge the disk`,
   )
 }
 

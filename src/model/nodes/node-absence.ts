@@ -17,7 +17,7 @@ export function isOutOfService(node: Node | undefined): boolean {
 }
 
 /** Returns since when a node is disconnected or down, in cluster time. */
-export function awaySinceMs(node: Node | undefined): number | undefined {
+export function getAwaySinceMs(node: Node | undefined): number | undefined {
   const { state, sinceMs = 0, disconnectedAtMs = sinceMs } = node?.status ?? {}
   return state === 'down' || state === 'disconnected' ? disconnectedAtMs : undefined
 }

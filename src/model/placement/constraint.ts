@@ -14,7 +14,7 @@ export function parseStoredConstraints(placement: TaskSpec['Placement']): readon
 }
 
 /** Returns the node IDs and host names, in lower case, that a service's `==` constraints name. */
-export function requiredNodes(
+export function listRequiredNodes(
   { TaskTemplate: task }: ServiceSpec,
   keys: readonly string[] = ['node.id', 'node.hostname'],
 ): readonly string[] {

@@ -57,7 +57,7 @@ export function withPin(spec: ServiceSpec, cause: PinCause, constraints: readonl
 }
 
 /** Explains the constraints that `withPin` has added and that the service still has: a reason and a remedy for each. */
-export function pinTexts(
+export function listPinTexts(
   labels: Readonly<Record<string, string>>,
   constraints: readonly Constraint[],
   getHostname: (nodeId: string) => string,

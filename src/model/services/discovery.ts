@@ -25,7 +25,7 @@ export const controlDirectories: readonly string[] = [
 ]
 
 /** The error message for a setting (`what`) that would let a task with `skep.api=discover` reach the full API. */
-export const bypassText = (what: string): string =>
+export const formatBypass = (what: string): string =>
   `${what} would let the task bypass ${apiLabel}=discover: remove it, and reach the API only through a mount of ${dockerSocket}`
 
 /**
@@ -50,7 +50,7 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
       return parent === undefined ? [] : `the mount of ${path} below the writable mount of ${parent}`
     }),
   ]
-  if (bypass !== undefined) throw badRequest(bypassText(bypass))
+  if (bypass !== undefined) throw badRequest(formatBypass(bypass))
 }
 
 /** Whether a path contains `..`. That is unsafe, because engines disagree on whether to resolve symlinks first. */

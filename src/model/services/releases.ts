@@ -12,19 +12,19 @@ export function getFallbackRelease({ good, specVersion }: Releases): GoodRelease
  * Returns the older releases that may still get new tasks. There are none once the service is back at its last good
  * release.
  */
-export function earlierReleases({ good, slotReleases = [], specVersion }: Releases): readonly Release[] {
+export function listEarlierReleases({ good, slotReleases = [], specVersion }: Releases): readonly Release[] {
   if (good === undefined) return slotReleases
   return good.specVersion === specVersion ? [] : [...slotReleases, good]
 }
 
 /** Returns the releases from which the service may get new tasks, the newest first. */
-export function liveReleases(service: Releases): readonly Release[] {
-  return [service, ...earlierReleases(service)]
+export function listLiveReleases(service: Releases): readonly Release[] {
+  return [service, ...listEarlierReleases(service)]
 }
 
 /** Returns the specs that the service may run: those of its live releases, and the one that a rollback restores. */
-export function storedSpecs(service: Service): readonly Release['spec'][] {
-  const specs = liveReleases(service).map(({ spec }) => spec)
+export function listStoredSpecs(service: Service): readonly Release['spec'][] {
+  const specs = listLiveReleases(service).map(({ spec }) => spec)
   if (service.previousSpec !== undefined) specs.push(service.previousSpec)
   return specs
 }
@@ -37,7 +37,7 @@ export function getRelease(
   service: Service,
   { specVersion }: { readonly specVersion?: number | undefined },
 ): Release {
-  const matching = liveReleases(service).find((release) => release.specVersion === specVersion)
+  const matching = listLiveReleases(service).find((release) => release.specVersion === specVersion)
   if (matching !== undefined) return matching
   return getFallbackRelease(service) ?? service
 }

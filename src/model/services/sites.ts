@@ -43,7 +43,7 @@ export interface UrlPrefix extends Pick<Route, 'host' | 'path'> {
 }
 
 /** Lists a site's routes and redirected names. Each needs a claim and a certificate. */
-export function sitePrefixes(labels: Labels): readonly UrlPrefix[] {
+export function listSitePrefixes(labels: Labels): readonly UrlPrefix[] {
   const prefixes = parseRoutes(labels).map(({ host, path }) => ({ host, path }))
   const redirectTo = prefixes.find(({ host }) => !isWildcardHost(host))?.host
   if (redirectTo === undefined) return prefixes
@@ -96,7 +96,7 @@ export const shadows = ({ host, path, redirectTo }: UrlPrefix, wildcard: UrlPref
   matchesHost(wildcard.host, host)
 
 /** Returns a route whose port clients can also reach without the proxy. */
-export function publishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
+export function findPublishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
   const tcpPorts = (endpoint?.Ports ?? []).filter(({ Protocol }) => (Protocol || 'tcp') === 'tcp')
   return parseRoutes(Labels).find(({ port }) => tcpPorts.some(({ TargetPort }) => TargetPort === port))
 }
@@ -185,7 +185,7 @@ export interface SiteOutage {
   readonly followsDeployment?: true
 }
 
-export const outageText = ({ response }: SiteOutage): string =>
+export const formatOutage = ({ response }: SiteOutage): string =>
   response === undefined ? 'most requests end with 5xx' : `${response.url} answers with ${response.status}`
 
 /** The state of one route. `tasks` counts those that get its requests. */

@@ -36,7 +36,7 @@ export function hasOnlyPlaceholders(template: string): boolean {
 export const secretAction = /\{\{(?:- )? *secret +["`]/
 
 /** Returns the entries of `Env` that get a secret's value. */
-export function secretVariables({ Env = [] }: ContainerSpec = {}): readonly string[] {
+export function listSecretVariables({ Env = [] }: ContainerSpec = {}): readonly string[] {
   return Env.filter((entry) => secretAction.test(entry))
 }
 

@@ -7,7 +7,7 @@ import type { SchemaNode, Spec } from './schema.js'
  * values are omitted or kept according to `presence`, and map keys are sorted. Unknown fields are dropped. Equivalent
  * specs produce equal results.
  */
-export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S> {
+export function canonicalize<S extends TSchema>(schema: S, value: Spec<S>): Spec<S> {
   return compileWriter(schema)(value) as Spec<S>
 }
 

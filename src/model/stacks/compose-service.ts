@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { isDockerSocket } from '../services/docker-socket.js'
 import type { Task } from '../objects.js'
-import { writableMounts } from '../volumes/service-data.js'
+import { listWritableMounts } from '../volumes/service-data.js'
 
 type ComposeTask = Pick<Task, 'origin' | 'spec' | 'serviceAnnotations' | 'slot' | 'nodeId'>
 
@@ -19,7 +19,8 @@ export function mayComplete({ origin, spec }: Pick<Task, 'origin' | 'spec'>): bo
  */
 export function keptHostname(task: ComposeTask): string | undefined {
   const { origin, spec, serviceAnnotations, slot, nodeId } = task
-  if (origin?.fromCompose !== true || writableMounts({ TaskTemplate: spec }).length === 0) return undefined
+  if (origin?.fromCompose !== true || listWritableMounts({ TaskTemplate: spec }).length === 0)
+    return undefined
   // A client of the engine finds its own container by the default host name, which is the container's ID.
   if (spec.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source))) return undefined
   const replica = `${serviceAnnotations.name}.${slot || nodeId}`

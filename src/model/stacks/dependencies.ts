@@ -17,7 +17,7 @@ export interface Dependency {
 const goals = { started: 'to start', healthy: 'to be healthy', completed: 'to complete' } as const
 
 /** Formats a status such as `waits for shop_db to be healthy`. Returns undefined if the list is empty. */
-export function waitingText(dependencies: readonly Dependency[]): string | undefined {
+export function describeWaiting(dependencies: readonly Dependency[]): string | undefined {
   if (dependencies.length === 0) return undefined
   return `waits for ${dependencies.map(({ dependsOn, condition }) => `${dependsOn} ${goals[condition]}`).join(' and ')}`
 }

@@ -1,5 +1,5 @@
 // Describes how a change affects running services. The dashboard bundles this file, so it must not import Node's modules.
-import { counted } from '../text/units.js'
+import { formatCount } from '../text/units.js'
 
 export const downtimes = ['none', 'if-memory-is-short', 'temporary', 'lasting'] as const
 
@@ -34,7 +34,7 @@ export const isDown = (downtime: ServiceEffect['downtime']): boolean =>
   downtime === 'temporary' || downtime === 'lasting'
 
 /** Describes an effect in sentences. The first one names the service. */
-export function effectSentences(effect: ServiceEffect): readonly string[] {
+export function listEffectSentences(effect: ServiceEffect): readonly string[] {
   const about = (items: readonly string[], sentence: (list: string) => string) =>
     items.length === 0 ? [] : sentence(items.join(', '))
   const { serviceName, dependents, downtime, interruptedAddresses: addresses } = effect
@@ -66,7 +66,7 @@ function actionText({ started, restarted, stopped, runsAgain, downtime }: Servic
   if (runsAgain) return 'runs again'
   if (downtime === 'lasting') return 'stops'
   const steps = Object.entries({ starts: started, stops: stopped, restarts: restarted })
-    .flatMap(([verb, count]) => (count === 0 ? [] : `${verb} ${counted(count, 'replica')}`))
+    .flatMap(([verb, count]) => (count === 0 ? [] : `${verb} ${formatCount(count, 'replica')}`))
     .join(' and ')
   if (downtime === 'temporary') return `${steps}, and is down meanwhile`
   if (downtime === 'if-memory-is-short') return `${steps} without downtime, unless memory is short`

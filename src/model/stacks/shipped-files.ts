@@ -124,6 +124,6 @@ export function withMountPoints(
 }
 
 /** Returns the targets listed in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument if it is malformed. */
-export function shippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
+export function listShippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
   return readLabel(labels, shippedFilesLabel) ?? []
 }

@@ -51,7 +51,7 @@ export interface FileRef {
   readonly id: string
 }
 
-export function fileRefs({ spec }: Pick<Task, 'spec'>): FileRef[] {
+export function listFileRefs({ spec }: Pick<Task, 'spec'>): FileRef[] {
   const { Secrets: secrets = [], Configs: configs = [] } = spec.ContainerSpec ?? {}
   return [
     ...secrets.flatMap(({ SecretID: id }) => (id === undefined ? [] : { kind: 'secret' as const, id })),

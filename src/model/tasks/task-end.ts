@@ -8,7 +8,7 @@ const dockersWords =
   /^(task: non-zero exit \(-?\d+\)(: )?)?(dockerexec: unhealthy container|starting container failed: )?/
 
 /** Says how a task has ended, to follow the name of its service: `exited with code 1 on host-1`. */
-export function howItEnded({ status }: Task, node: Node | undefined): string {
+export function describeTaskEnd({ status }: Task, node: Node | undefined): string {
   const { state, err, message, failure, container } = status
   const end = { state: taskStateName(state), error: err || message, failure, exitCode: container?.exitCode }
   return endWords(end, node && ` on ${getHostname(node)}`)
@@ -17,7 +17,7 @@ export function howItEnded({ status }: Task, node: Node | undefined): string {
 /**
  * Prefixes a cause with its service. There is no colon if a task is to blame, because the text then starts with a verb.
  */
-export const causeSentence = ({
+export const describeCause = ({
   serviceName,
   text,
   taskId,
@@ -31,7 +31,7 @@ interface TaskEnd {
   readonly exitCode: number | undefined
 }
 
-/** Like `howItEnded`, for the API's tasks and events. */
+/** Like `describeTaskEnd`, for the API's tasks and events. */
 export function endWords({ state, error = '', failure, exitCode = 0 }: TaskEnd, onNode = ''): string {
   if (state === 'complete') return `exited with code 0${onNode}`
   const detail = error.replace(dockersWords, '').replace(/^(?=\S)/, ': ')

@@ -174,7 +174,7 @@ export function hasKeptVolume({ keptVolumes = [] }: Pick<Task, 'keptVolumes'>): 
 }
 
 /** Returns the most recently created task. */
-export function newestTask(tasks: readonly Task[]): Task | undefined {
+export function findNewestTask(tasks: readonly Task[]): Task | undefined {
   let newest: Task | undefined
   for (const task of tasks) if (newest === undefined || isNewer(task, newest)) newest = task
   return newest

@@ -2,7 +2,7 @@ const leastSimilarity = 0.5
 const comparedCharacters = 100
 
 /** Returns the names that a user may have meant, the most similar first. */
-export function nearest(wanted: string, names: Iterable<string>): readonly string[] {
+export function findSimilarNames(wanted: string, names: Iterable<string>): readonly string[] {
   return [...new Set(names)]
     .map((name) => ({ name, score: similarity(wanted, name) }))
     .filter(({ score }) => score >= leastSimilarity)

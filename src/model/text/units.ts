@@ -1,12 +1,12 @@
 /** Formats nano-CPUs as CPUs: 1,500,000,000 becomes `1.5`. */
-export function cpuText(nanoCpus: number): string {
+export function formatCpus(nanoCpus: number): string {
   return String(Math.round(nanoCpus / 1e6) / 1e3)
 }
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
 /** Formats a byte count with a binary unit, such as `1.2 GiB`. */
-export function byteText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.abs(bytes) || 1) / 10)))
   return `${Math.round((bytes / 2 ** (10 * power)) * 10) / 10} ${units[power]}`
 }
@@ -23,6 +23,6 @@ export function parseBytes(text: string): number | undefined {
 }
 
 /** Formats a number with its noun: `1 task`, `2 tasks`. */
-export function counted(number: number, noun: string): string {
+export function formatCount(number: number, noun: string): string {
   return `${number} ${noun}${number === 1 ? '' : 's'}`
 }

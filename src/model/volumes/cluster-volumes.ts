@@ -31,7 +31,7 @@ export function isReleasing({ state }: VolumePublishStatus): boolean {
  * Returns a volume's new publish status once no task on the node uses it. A volume whose attach is still pending gets
  * detached too, because the attach may already have succeeded.
  */
-export function released(status: VolumePublishStatus): VolumePublishStatus {
+export function markReleased(status: VolumePublishStatus): VolumePublishStatus {
   if (isReleasing(status)) return status
   const { error: _, state, ...rest } = status
   return { ...rest, state: state === 'published' ? 'pending-node-unpublish' : 'pending-controller-unpublish' }
@@ -41,7 +41,7 @@ export function released(status: VolumePublishStatus): VolumePublishStatus {
  * Returns a volume's new publish status when a task needs it on a node that was about to give it up. If the detach may
  * already have begun, the volume is attached again. Otherwise it simply goes back to `published`.
  */
-export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
+export function markReclaimed(status: VolumePublishStatus): VolumePublishStatus {
   if (!isReleasing(status)) return status
   const { error: _, state, ...rest } = status
   return { ...rest, state: state === 'pending-node-unpublish' ? 'published' : 'pending-publish' }

@@ -42,7 +42,7 @@ export function toMarker({ marker, hasFiles }: DataFacts): DataMarker {
  * Explains why a task must not start on this data, with the remedy. The first command in the text keeps the data.
  * @returns undefined if the data is as expected.
  */
-export function mismatchText(
+export function describeMismatch(
   volume: VolumeName,
   hostname: string,
   facts: DataFacts,
@@ -107,7 +107,7 @@ export function describeDifference(facts: DataFacts, marker: DataMarker | undefi
 }
 
 /** Explains that a container outside the swarm writes to a task's data, with the remedy. */
-export function writerText(volume: VolumeName, hostname: string, container: string): string {
+export function formatWriter(volume: VolumeName, hostname: string, container: string): string {
   return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with ${inline(argv('docker stop', container))}, and remove it so that no reboot starts it again`
 }
 

@@ -62,7 +62,7 @@ export function listDataMounts(spec: ServiceSpec): readonly LocalMount[] {
 }
 
 /** Returns the `volumeKey` of the data that all tasks of a service share, because its name is not a template. */
-export function commonVolumeKeys(spec: ServiceSpec): readonly string[] {
+export function listCommonVolumeKeys(spec: ServiceSpec): readonly string[] {
   return listDataMounts(spec)
     .filter((mount) => !isTemplate(mount))
     .map(volumeKey)

@@ -48,7 +48,7 @@ export interface ServiceData {
 }
 
 /** Returns the mounts in which a service can store files that outlive its tasks, on a node or elsewhere. */
-export function writableMounts(spec: ServiceSpec): readonly Mount[] {
+export function listWritableMounts(spec: ServiceSpec): readonly Mount[] {
   const local = listSpecMounts(spec)
   return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter((mount, at) => {
     const { Type: type, Source: source = '', ReadOnly, VolumeOptions: options } = mount
@@ -59,14 +59,14 @@ export function writableMounts(spec: ServiceSpec): readonly Mount[] {
 }
 
 /** Returns the writable mounts whose data a deployment protects: all except those that are declared as scratch. */
-export function protectedMounts(spec: ServiceSpec): readonly Mount[] {
-  return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, getMountTarget(mount)))
+export function listProtectedMounts(spec: ServiceSpec): readonly Mount[] {
+  return listWritableMounts(spec).filter((mount) => !isDeclaredScratch(spec, getMountTarget(mount)))
 }
 
 /** Returns the container path of each mount that holds data, on a node's disk or elsewhere. */
-export function dataTargets(spec: ServiceSpec): readonly string[] {
+export function listDataTargets(spec: ServiceSpec): readonly string[] {
   const localMounts = listSpecMounts(spec)
-  const protectedList = protectedMounts(spec)
+  const protectedList = listProtectedMounts(spec)
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
   const targets: string[] = []
   for (const [position, mount] of mounts.entries()) {
@@ -77,7 +77,7 @@ export function dataTargets(spec: ServiceSpec): readonly string[] {
   return targets
 }
 
-export function mountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {
+export function findMountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {
   return task?.ContainerSpec?.Mounts?.find((mount) => getMountTarget(mount) === target)
 }
 

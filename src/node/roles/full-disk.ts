@@ -1,6 +1,6 @@
 import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { isFull, findWorstPressure, pressureText, type DiskPressure } from '../../model/nodes/disk.js'
+import { isFull, findWorstPressure, formatPressure, type DiskPressure } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
 import { getHostname, type Task } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
@@ -75,7 +75,7 @@ export class FullDiskPause {
   begin(): void {
     this.end()
     const { pressure } = this
-    this.#cause = pressure?.level === 'full' ? pressureText(pressure) : `the disk of ${this.#path} was full`
+    this.#cause = pressure?.level === 'full' ? formatPressure(pressure) : `the disk of ${this.#path} was full`
     this.#env.log.error({ reason: this.#cause }, 'this node stops voting until its disk has room')
     this.#poll()
   }

@@ -11,8 +11,8 @@ import { ballastFractions } from '../../env/ballast.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Control } from '../../manager/control/interface.js'
 import type { LeaderWatch, ManagerPart } from '../../manager/part.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
-import { pressureText } from '../../model/nodes/disk.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
+import { formatPressure } from '../../model/nodes/disk.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
@@ -183,7 +183,7 @@ export class ManagerRole {
     if (this.#server === undefined) throw new SwarmError('Unavailable', 'this node runs no manager')
     const { manager, raftStore } = this.#server
     await manager.readBarrier()
-    const { unlockKey, version } = existingCluster(manager.view)
+    const { unlockKey, version } = requireCluster(manager.view)
     const key = unlockKey === undefined ? undefined : Buffer.from(unlockKey, 'base64')
     await this.#membership.keys.setUnlockKey(key, version)
     await raftStore.keyRotation.replace()
@@ -291,7 +291,7 @@ export class ManagerRole {
     if (this.#server !== this.#removalServer || name.startsWith('remove') || name === 'noteRequest') return
     const { pressure } = this.#pause
     if (pressure?.level !== 'full') return
-    const text = `This manager accepts only removals, because ${pressureText(pressure)}. Run "skep prune", or remove a service.`
+    const text = `This manager accepts only removals, because ${formatPressure(pressure)}. Run "skep prune", or remove a service.`
     throw new SwarmError('Unavailable', text)
   }
 

@@ -2,7 +2,7 @@ import { addAbortSignal } from 'node:stream'
 import { peerIdentity } from '../../ca/index.js'
 import { anySignal } from '../../env/any-signal.js'
 import type { IoEnv } from '../../env/io.js'
-import { pressureText } from '../../model/nodes/disk.js'
+import { formatPressure } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
 import { doctorCall } from '../../wire/calls/doctor-call.js'
 import { portsCall } from '../../wire/calls/ports-call.js'
@@ -82,7 +82,7 @@ export class WorkerRole {
     const texts = [...warnings]
     if (problem !== undefined)
       texts.unshift(`containers of this node do not reach those of other nodes: ${problem}`)
-    if (pressure !== undefined) texts.push(pressureText(pressure))
+    if (pressure !== undefined) texts.push(formatPressure(pressure))
     return texts.map((text) => `WARNING: ${text}`)
   }
 

@@ -6,7 +6,7 @@ import type { EngineResponse } from '../../client/transport.js'
 import { withAnySignal } from '../../env/any-signal.js'
 import { Condition } from '../../env/condition.js'
 import { ownTurn } from '../../env/turns.js'
-import { pressureText } from '../../model/nodes/disk.js'
+import { formatPressure } from '../../model/nodes/disk.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { EngineApi } from '../../worker/engine/api.js'
@@ -102,7 +102,7 @@ export class Translator {
     if (parseImageReference(image) === undefined) throw badRequest('invalid reference format')
     const api = new EngineApi(engine)
     if (!image.includes('@') || (await api.findImage(image, signal)) === undefined) {
-      if (disk?.pressure !== undefined) throw new SwarmError('Unavailable', pressureText(disk.pressure))
+      if (disk?.pressure !== undefined) throw new SwarmError('Unavailable', formatPressure(disk.pressure))
       await (disk?.images ?? api).pullImage(image, login, signal)
     }
     return engine.call({ method: 'GET', path: `/images/${image}/json` }, signal)

@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import type { Node } from '../../model/objects.js'
-import { canonical, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
+import { canonicalize, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
 import type { ManagerStatus } from '../backend.js'
 import { stringifyExact } from './json.js'
 import { head, omitEmpty } from './meta.js'
@@ -20,14 +20,14 @@ const encodeOpenNode = memoize((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({
     ...head(node),
-    Spec: canonical(NodeSpecSchema, node.spec),
+    Spec: canonicalize(NodeSpecSchema, node.spec),
     Description: toDescription(node),
     Status: { State: state, ...omitEmpty({ Message: message, Addr: addr }) },
   }).slice(0, -1)
 })
 
 function toDescription({ description }: Node): object {
-  const known = canonical(NodeDescriptionSchema, description ?? {})
+  const known = canonicalize(NodeDescriptionSchema, description ?? {})
   return {
     ...omitEmpty({ Hostname: known.Hostname }),
     Platform: known.Platform ?? {},

@@ -1,16 +1,16 @@
 import { memoize } from '../../env/memoize.js'
 import type { Config, Secret } from '../../model/objects.js'
-import { canonical, ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
+import { canonicalize, ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
 import { stringifyExact } from './json.js'
 import { head } from './meta.js'
 
 /** Encodes a secret as Docker's JSON. The result never contains the secret's data. */
 export const encodeSecret = memoize((secret: Secret) => {
-  const { Data: _data, ...spec } = canonical(SecretSpecSchema, secret.spec)
+  const { Data: _data, ...spec } = canonicalize(SecretSpecSchema, secret.spec)
   return Buffer.from(stringifyExact({ ...head(secret), Spec: spec }))
 })
 
 /** Encodes a config as Docker's JSON, including its data. */
 export const encodeConfig = memoize((config: Config) =>
-  Buffer.from(stringifyExact({ ...head(config), Spec: canonical(ConfigSpecSchema, config.spec) })),
+  Buffer.from(stringifyExact({ ...head(config), Spec: canonicalize(ConfigSpecSchema, config.spec) })),
 )

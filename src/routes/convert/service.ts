@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import type { Endpoint, JobStatus, Service, UpdateStatus } from '../../model/objects.js'
 import {
-  canonical,
+  canonicalize,
   EndpointSpecSchema,
   PortConfigSchema,
   ServiceSpecSchema,
@@ -28,7 +28,7 @@ export function encodeServiceWithStatus(service: Service, status: ServiceStatus)
 
 /** Encodes a service with `spec` in place of its stored spec, to show the spec with defaults filled in. */
 export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buffer {
-  const shownSpec = { Name: service.spec.Name, ...canonical(ServiceSpecSchema, spec) }
+  const shownSpec = { Name: service.spec.Name, ...canonicalize(ServiceSpecSchema, spec) }
   return Buffer.concat(encode({ ...service, spec: shownSpec }))
 }
 
@@ -76,7 +76,7 @@ function toJobStatus({ iteration, lastExecutionMs }: JobStatus): object {
 }
 
 export function toPorts(ports: readonly PortConfig[] | undefined): readonly object[] {
-  return (ports ?? []).map((port) => canonical(PortConfigSchema, port))
+  return (ports ?? []).map((port) => canonicalize(PortConfigSchema, port))
 }
 
 /** Converts to Docker's `Endpoint`. The result is empty until the allocator has processed the service. */
@@ -86,7 +86,7 @@ function toEndpoint(endpoint: Endpoint | undefined): object {
     omitEmpty({ NetworkID, Addr }),
   )
   return {
-    Spec: canonical(EndpointSpecSchema, endpoint.spec),
+    Spec: canonicalize(EndpointSpecSchema, endpoint.spec),
     ...omitEmpty({ Ports: toPorts(endpoint.ports), VirtualIPs }),
   }
 }

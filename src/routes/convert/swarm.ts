@@ -1,5 +1,5 @@
 import type { Cluster } from '../../model/objects.js'
-import { canonical, SwarmSpecSchema } from '../../model/spec/index.js'
+import { canonicalize, SwarmSpecSchema } from '../../model/spec/index.js'
 import { zeroTime } from '../../model/text/time.js'
 import type { ManagerBackend } from '../backend.js'
 import { head } from './meta.js'
@@ -12,7 +12,7 @@ export function toClusterInfo(cluster: Cluster, { tlsInfo, rootRotationInProgres
   const pools = cluster.defaultAddressPools
   return {
     ...head(cluster),
-    Spec: canonical(SwarmSpecSchema, cluster.spec),
+    Spec: canonicalize(SwarmSpecSchema, cluster.spec),
     TLSInfo: tlsInfo,
     RootRotationInProgress: rootRotationInProgress,
     DefaultAddrPool: pools === null || pools.length === 0 ? null : pools,

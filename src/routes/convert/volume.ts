@@ -1,5 +1,5 @@
 import type { Volume } from '../../model/objects.js'
-import { canonical, ClusterVolumeSpecSchema } from '../../model/spec/index.js'
+import { canonicalize, ClusterVolumeSpecSchema } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'
 import { head, omitEmpty } from './meta.js'
 
@@ -20,7 +20,7 @@ export function toVolume(volume: Volume) {
   return {
     ClusterVolume: {
       ...head(volume),
-      Spec: canonical(ClusterVolumeSpecSchema, clusterSpec),
+      Spec: canonicalize(ClusterVolumeSpecSchema, clusterSpec),
       ...omitEmpty({ PublishStatus }),
       Info:
         info &&

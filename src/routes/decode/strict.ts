@@ -1,6 +1,6 @@
 import type { TSchema } from 'typebox'
 import { SwarmError, type ErrorReason } from '../../model/errors.js'
-import { nearest } from '../../model/text/nearest.js'
+import { findSimilarNames } from '../../model/text/nearest.js'
 import type { SchemaNode } from '../../model/spec/schema.js'
 import { isInRange, parseGoBoolean, toPlain } from './decode.js'
 import type { QueryOf } from '../schema/infer.js'
@@ -144,7 +144,7 @@ function unknownName(location: InputLocation, name: string, declared: object): S
 
 function suggestName(name: string, known: readonly string[]): string {
   const inOtherCase = known.find((other) => other.toLowerCase() === name.toLowerCase())
-  const meant = inOtherCase ?? nearest(name, known)[0]
+  const meant = inOtherCase ?? findSimilarNames(name, known)[0]
   if (meant !== undefined) return `did you mean ${meant}?`
   if (known.length === 0) return 'this request takes none'
   return `use one of ${known.join(', ')}`

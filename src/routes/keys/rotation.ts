@@ -2,7 +2,7 @@ import { isDue } from '../../manager/control/keys.js'
 import { listStoredKeys, planNextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
 import { listNodesWithState } from '../../manager/keys/own-keys.js'
-import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { getHostname } from '../../model/objects.js'
 import { formatTime } from '../../model/text/time.js'
@@ -41,7 +41,7 @@ async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
 export function keyList(manager: KeySource, nowMs: number): KeyList {
   const { view } = manager
   const keys = listStoredKeys(manager, nowMs)
-  const { keyRotation } = existingCluster(view)
+  const { keyRotation } = requireCluster(view)
   const { step, waitsFor = [] } = planNextStep(view, keys) ?? {}
   return {
     keys: keys.map(({ kind, names, refusals, remedies, ...key }) => ({

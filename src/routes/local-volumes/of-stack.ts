@@ -1,7 +1,7 @@
 // Decides which volumes a stack's removal may delete. Pure.
 import { isNamedAfter } from '../../model/access/access.js'
 import { parseServiceName } from '../../model/volumes/local-volumes.js'
-import { liveReleases } from '../../model/services/releases.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
@@ -12,7 +12,7 @@ export type ListedVolume = NodeVolumeList['volumes'][number]
 
 /** Returns the specs that show which volumes a stack declares: those of its services, and of its removed ones. */
 export function listStackSpecs(view: View, stack: string): readonly WithName<ServiceSpec>[] {
-  const current = view.services.by('stack', stack).flatMap(liveReleases)
+  const current = view.services.by('stack', stack).flatMap(listLiveReleases)
   // The ID of a removed service's record is the service's name, which a new service may have taken.
   const removed = view.removedServices
     .unsorted()
@@ -84,7 +84,7 @@ function isReplicaOfStack(replica: string, { specs }: VolumeOwner): boolean {
 export function listMountingServices(view: View, name: string) {
   return view.services
     .unsorted()
-    .filter((service) => liveReleases(service).some(({ spec }) => listMounts(spec, name).length > 0))
+    .filter((service) => listLiveReleases(service).some(({ spec }) => listMounts(spec, name).length > 0))
 }
 
 /** Returns the mounts of a service that may refer to the volume `name`. */

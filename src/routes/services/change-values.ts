@@ -1,6 +1,6 @@
 // Writes the values of a spec as a Compose file would. The dashboard bundles this file, so it must not import Node's modules.
 import { formatDuration } from '../../model/text/duration.js'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import type { SpecChange } from '../schema/types.js'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -62,7 +62,7 @@ function imageTexts(
 
 function itemText(path: string, item: unknown): string {
   if (typeof item === 'number') {
-    if (path.endsWith('Bytes') && item > 0) return byteText(item)
+    if (path.endsWith('Bytes') && item > 0) return formatBytes(item)
     if (path.endsWith('NanoCPUs')) return `${item / 1e9} CPUs`
     if (/(Delay|Interval|Monitor|Period|Timeout|Window)$/.test(path)) return formatDuration(item)
   }

@@ -1,4 +1,4 @@
-import { fileRefs, type FileRef } from '../../model/tasks/assigned-task.js'
+import { listFileRefs, type FileRef } from '../../model/tasks/assigned-task.js'
 import type { AssignedTask, Dependencies } from '../executor/interface.js'
 import type { FileAssignment } from '../../wire/index.js'
 
@@ -48,5 +48,5 @@ export class DependencyStore {
 }
 
 function references(task: AssignedTask): ReadonlySet<string> {
-  return new Set(fileRefs(task).map(({ kind, id }) => `${kind}/${id}`))
+  return new Set(listFileRefs(task).map(({ kind, id }) => `${kind}/${id}`))
 }

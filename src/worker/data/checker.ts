@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { mismatchText, findBlockingDifference, writerText } from '../../model/volumes/data-check.js'
+import { describeMismatch, findBlockingDifference, formatWriter } from '../../model/volumes/data-check.js'
 import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { errorText } from '../../model/errors.js'
 import {
@@ -325,7 +325,7 @@ export class DataChecker {
       const oldSinceMs = this.#oldSinceMs(data, expected)
       // The engine has filled an empty volume from the image by now.
       if (isPrepared && oldSinceMs !== undefined) continue
-      const text = mismatchText(
+      const text = describeMismatch(
         mount,
         this.#node.hostname,
         isPrepared && this.#mayBeFromImage(mount) ? { ...data, isBlank: true } : data,
@@ -355,7 +355,7 @@ export class DataChecker {
     for (const { mount, data, expected } of this.#data(found)) {
       const writer = mount.isReadOnly ? undefined : data.writers?.find((name) => counts(name, expected))
       if (writer !== undefined)
-        return new DataError(writerText(mount, this.#node.hostname, writer), { index: mount.index, writer })
+        return new DataError(formatWriter(mount, this.#node.hostname, writer), { index: mount.index, writer })
     }
     return undefined
   }

@@ -10,7 +10,11 @@ import { parseImageReference } from '../../model/images/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
-import { expandContainerSpec, secretVariables, taskTemplateContext } from '../../model/services/template.js'
+import {
+  expandContainerSpec,
+  listSecretVariables,
+  taskTemplateContext,
+} from '../../model/services/template.js'
 import {
   TaskError,
   type AssignedTask,
@@ -173,7 +177,7 @@ function orNull(list: readonly string[] | undefined): readonly string[] | null {
 }
 
 function systemLabels(task: AssignedTask): Record<string, string> {
-  const secretNames = secretVariables(task.spec.ContainerSpec).map((entry) => entry.split('=')[0])
+  const secretNames = listSecretVariables(task.spec.ContainerSpec).map((entry) => entry.split('=')[0])
   return {
     ...(secretNames.length > 0 && { [secretVariablesLabel]: secretNames.join('=') }),
     'com.docker.swarm.task': '',

@@ -1,7 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { parsePairs } from '../../model/text/key-value.js'
 import { taskName } from '../../model/objects.js'
-import { shippedTargets } from '../../model/stacks/shipped-files.js'
+import { listShippedTargets } from '../../model/stacks/shipped-files.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
 import {
   payloadExpander,
@@ -35,7 +35,7 @@ type Payload = ReturnType<Dependencies['secret']>
  */
 export function planFiles(task: AssignedTask, dependencies: Dependencies): readonly PlannedFile[] {
   const spec = requireContainerSpec(task)
-  const archives = shippedTargets(spec.Labels)
+  const archives = listShippedTargets(spec.Labels)
   let expand: Expand | undefined
   const render = (payload: NonNullable<Payload>): Buffer => {
     if (payload.templating !== 'golang') return payload.data

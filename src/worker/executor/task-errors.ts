@@ -1,5 +1,5 @@
 import { errorText } from '../../model/errors.js'
-import { byteText } from '../../model/text/units.js'
+import { formatBytes } from '../../model/text/units.js'
 import { TaskError } from './interface.js'
 import { printable } from '../../model/text/printable.js'
 import type { TaskFailure } from '../../model/tasks/task-failure.js'
@@ -52,7 +52,7 @@ export function exitError(exitCode: number, cause = '', failure?: TaskFailure): 
 
 /** Like `exitError`, for an OOM kill. Docker reports only the exit code. @param limitBytes 0 means no limit. */
 export function outOfMemoryError(exitCode: number, limitBytes = 0): TaskError | undefined {
-  const limit = limitBytes > 0 ? `limit ${byteText(limitBytes)}` : 'no limit: the node ran out'
+  const limit = limitBytes > 0 ? `limit ${formatBytes(limitBytes)}` : 'no limit: the node ran out'
   return exitError(exitCode, `out of memory (${limit})`, 'memory')
 }
 

@@ -6,7 +6,7 @@ import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm
 import type { Manager } from '../../../src/manager/manager.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { repositoryAccess, swarmJobId, swarmRepository } from '../../../src/model/backups/backups.js'
-import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { backupSteps } from '../../../src/model/objects.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
@@ -97,7 +97,7 @@ class Shop {
     const { control, view, getCallee } = cluster.leader?.manager ?? assert.fail('no leader')
     const request = {
       repository: repositoryAccess(target, swarmRepository),
-      swarmId: existingCluster(view).id,
+      swarmId: requireCluster(view).id,
     }
     await getCallee(view.nodes.list()[0]?.id ?? '').call(backupCalls.open, request)
     await control.setBackupTarget({ target })
@@ -468,7 +468,7 @@ history(
       csrPem,
       replace: false,
     } as const
-    const { version, spec } = existingCluster(manager().view)
+    const { version, spec } = requireCluster(manager().view)
     const rotation = { rotateWorkerToken: true, rotateManagerToken: false, rotateManagerUnlockKey: false }
     const listening = { ...spec, Labels: { 'skep.access.listen': '0.0.0.0:2376' } }
 

@@ -4,7 +4,7 @@ import { backupCalls } from '../../../src/features/backups/calls.js'
 import { restoreSwarm } from '../../../src/features/backups/worker/restore-swarm.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import { repositoryAccess, swarmRepository } from '../../../src/model/backups/backups.js'
-import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { NodeSpec } from '../../../src/model/spec/index.js'
 import { SimulatedBucket } from './bucket.js'
@@ -34,7 +34,7 @@ export const labels = {
 export async function setBackupTarget({ control, view, getCallee, nodeId }: Manager): Promise<void> {
   await getCallee(nodeId).call(backupCalls.open, {
     repository: repositoryAccess(target, swarmRepository),
-    swarmId: existingCluster(view).id,
+    swarmId: requireCluster(view).id,
   })
   await control.setBackupTarget({ target })
 }

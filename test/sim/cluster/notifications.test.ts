@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findProblems } from '../../../src/manager/problems/index.js'
-import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { second } from '../../../src/model/text/duration.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
@@ -41,7 +41,7 @@ async function start(cluster: Cluster, managers: number) {
     return chat.lines.splice(0).map((line) => line.split(' ').slice(0, 4).join(' '))
   }
   await cluster.call('label', ({ view, control }) => {
-    const { version, spec } = existingCluster(view)
+    const { version, spec } = requireCluster(view)
     const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
     const Labels = {
       'skep.notify': 'https://chat.example.org/hooks/KEY',
@@ -136,7 +136,7 @@ async function heartbeat(cluster: Cluster): Promise<void> {
     return monitor.beats
   }
   assert.equal(
-    existingCluster(view).spec.Labels?.['skep.notify.heartbeat'],
+    requireCluster(view).spec.Labels?.['skep.notify.heartbeat'],
     'https://monitor.example.org/(hidden)',
   )
   await heardIn(30)

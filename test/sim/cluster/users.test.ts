@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { createCsr, computeFingerprint, generateKey, publicKeyDer } from '../../../src/ca/index.js'
-import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { seeds } from '../seeds.js'
@@ -20,7 +20,7 @@ const ci = { name: 'ci', from: '203.0.113.7', fingerprint: computeFingerprint(pu
 
 async function addDeployer(cluster: Cluster): Promise<void> {
   const added = await cluster.call('add ci', async ({ view, control }) => {
-    const { version, spec } = existingCluster(view)
+    const { version, spec } = requireCluster(view)
     const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
     await control.updateSwarm({
       version,

@@ -9,7 +9,7 @@ import { createRetirementLoop } from '../../../src/features/https/manager/retire
 import { listStoredKeys, planNextStep } from '../../../src/manager/keys/inventory.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { repositoryAccess, withNewKey } from '../../../src/model/backups/backups.js'
-import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { aTask, newObject } from '../../lib/fakes/builders.js'
 import { FakeAcme, refusal } from '../../lib/fakes/fake-acme.js'
@@ -25,7 +25,7 @@ const running = { state: TaskState.Running, timestampMs: 0, message: '' }
 async function leader(t: TestContext) {
   const f = new Fixture({ parts: managerParts })
   const { env, store, control } = f
-  const cluster = () => existingCluster(store.view)
+  const cluster = () => requireCluster(store.view)
   const acme = new FakeAcme(env, 9 * hour, () => thumbprintOf(cluster().acmeKeyPem ?? ''))
   await f.addCluster({ rootCa: { ...createRootCa(env), lastForcedRotation: 0 } })
   const proxy = await f.addService(aSpec({ Name: 'proxy', Labels: { 'skep.http.proxy': 'true' } }))

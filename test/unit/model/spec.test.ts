@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import {
   ServiceSpecSchema,
   SwarmSpecSchema,
-  canonical,
+  canonicalize,
   componentName,
 } from '../../../src/model/spec/index.js'
 
@@ -29,7 +29,7 @@ test('canonical form: zero values, order and unknown fields', () => {
     },
   }
   assert.equal(
-    JSON.stringify(canonical(ServiceSpecSchema, sent)),
+    JSON.stringify(canonicalize(ServiceSpecSchema, sent)),
     JSON.stringify({
       Name: 'x',
       Labels: { a: '1', b: '2' },
@@ -51,14 +51,14 @@ test('canonical form: zero values, order and unknown fields', () => {
 
 test('the canonical form is stable, and its input stays unchanged', () => {
   const sent = Object.freeze({ Labels: Object.freeze({ b: '', a: '' }) })
-  const once = canonical(ServiceSpecSchema, sent)
-  assert.deepEqual(canonical(ServiceSpecSchema, once), once)
+  const once = canonicalize(ServiceSpecSchema, sent)
+  assert.deepEqual(canonicalize(ServiceSpecSchema, once), once)
   assert.deepEqual(once.Labels, { a: '', b: '' })
 })
 
 test('a label called __proto__ is a label', () => {
   const labels = JSON.parse('{"__proto__":"x"}') as Record<string, string>
-  const { Labels } = canonical(ServiceSpecSchema, { Labels: labels })
+  const { Labels } = canonicalize(ServiceSpecSchema, { Labels: labels })
   assert.equal(JSON.stringify(Labels), '{"__proto__":"x"}')
 })
 

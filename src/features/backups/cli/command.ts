@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { swarmJobId } from '../../../model/backups/backups.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../routes/call.js'
 import { formatAge } from '../../../cli/times.js'
@@ -109,7 +109,7 @@ backupCommand
     // The times are exact, because users choose a snapshot with `--at TIME`.
     const rows = snapshots.map(({ time, sizeBytes, repository, id, data }) => [
       time,
-      byteText(sizeBytes),
+      formatBytes(sizeBytes),
       repository,
       id.slice(0, 8),
       data,
@@ -193,7 +193,7 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
       .join(', ') || '-',
     backup.hostname || '-',
     backup.lastSuccessAt ? formatAge(backup.lastSuccessAt) : 'never',
-    backup.sizeBytes === undefined ? '-' : byteText(backup.sizeBytes),
+    backup.sizeBytes === undefined ? '-' : formatBytes(backup.sizeBytes),
     backup.stoppedMs === undefined ? '-' : `${(backup.stoppedMs / 1000).toFixed(1)} s`,
     statusText(backup),
   ])
@@ -210,5 +210,5 @@ function statusText(backup: BackupState): string {
 
 function activityText({ activity, doneBytes, totalBytes }: BackupState): string {
   const isCopying = (activity === 'copying' || activity === 'copying changes') && totalBytes > 0
-  return isCopying ? `${activity} ${byteText(doneBytes)} of ${byteText(totalBytes)}` : activity
+  return isCopying ? `${activity} ${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}` : activity
 }

@@ -7,7 +7,7 @@ import { findActiveMove } from '../../../manager/data/moves.js'
 import { listImagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { describeDifference } from '../../../model/volumes/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
 import {
@@ -126,7 +126,7 @@ export class BackupAttempt {
     if (awaitsBackupKey(view))
       throw new Error("the old backup key would reveal the swarm's new keys: finish 'skep keys rotate'")
     const missing = () => listImagesToSave(view).filter(({ storedOn }) => !storedOn.includes(this.#nodeId))
-    const args = { ...this.#task, swarmId: existingCluster(view).id, key: this.#target.key }
+    const args = { ...this.#task, swarmId: requireCluster(view).id, key: this.#target.key }
     for (let copies = 1; ; copies++) {
       await this.#waitAWhile(() => missing().every(({ storedOn }) => storedOn.length === 0))
       const [known, [absent]] = [listImagesToSave(view).map(({ id }) => id), missing()]

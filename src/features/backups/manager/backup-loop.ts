@@ -6,7 +6,7 @@ import { findActiveMove } from '../../../manager/data/moves.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { FairQueue, withinLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups/backups.js'
-import { getCluster, existingCluster } from '../../../model/cluster/cluster-of.js'
+import { getCluster, requireCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget, Service } from '../../../model/objects.js'
 import { getAuthSecret, listAccessRules } from '../../../model/services/sites.js'
@@ -224,7 +224,7 @@ const hasAccessRules = (service: Service | undefined) => listAccessRules(service
 
 /** Requests a backup of the swarm after its access rules change, so that a rebuild cannot restore revoked access. */
 function followAccess(tx: Tx): void {
-  const { spec, joinTokens } = existingCluster(tx)
+  const { spec, joinTokens } = requireCluster(tx)
   const sites = tx.services.list().filter(hasAccessRules)
   const rules = [
     [spec.Labels, joinTokens],
@@ -301,7 +301,7 @@ function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult):
   })
   if (plan.kind !== 'check' && (successes + 1) % backupsPerCheck === 0)
     requestBackup(tx, checkPlan(repository))
-  if (plan.kind === 'swarm') tx.update('clusters', existingCluster(tx).id, { lastBackupMs: tx.nowMs })
+  if (plan.kind === 'swarm') tx.update('clusters', requireCluster(tx).id, { lastBackupMs: tx.nowMs })
 }
 
 /** Ends a job that the swarm no longer needs. Keeps its record if it has made backups, so that restores find them. */

@@ -1,7 +1,7 @@
 import { posix } from 'node:path'
 import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
 import { repositoryAccess, swarmJobId, swarmRepository, withNewKey } from '../../../model/backups/backups.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { badRequest, wrongState } from '../../../model/errors.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
@@ -44,7 +44,7 @@ const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) =
  * not taken over its target yet.
  */
 function rekeyedTarget(view: View, key: string | undefined) {
-  const target = existingCluster(view).backupTarget
+  const target = requireCluster(view).backupTarget
   if (target === undefined) return undefined
   if (isRebuilding(view)) throw wrongState(rebuildingText)
   if (key === undefined || [target, ...(target.former ?? [])].some((used) => used.key === key))
@@ -62,7 +62,7 @@ async function createRepository(view: View, key: string | undefined, ownNode: Ca
     url,
     path: `${directory}/${swarmRepository}`,
   }
-  await ownNode.call(backupCalls.open, { repository, swarmId: existingCluster(view).id })
+  await ownNode.call(backupCalls.open, { repository, swarmId: requireCluster(view).id })
 }
 
 export const backupKeyPart: KeyPart = {

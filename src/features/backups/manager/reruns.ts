@@ -14,7 +14,7 @@ import {
   hasCompleted,
   isActiveTask,
   isMarkedForRemoval,
-  newestTask,
+  findNewestTask,
 } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 
@@ -40,7 +40,7 @@ export function listLastTasks(view: View, service: Service): readonly Task[] {
   if (service.isStopped) return []
   const last: Task[] = []
   for (const tasks of listSlots(view, service)) {
-    const task = newestTask(tasks.filter(isActiveTask)) ?? newestTask(tasks)
+    const task = findNewestTask(tasks.filter(isActiveTask)) ?? findNewestTask(tasks)
     if (task !== undefined && !isMarkedForRemoval(task)) last.push(task)
   }
   return last
@@ -119,7 +119,7 @@ function addRerunJob(tx: Tx, job: Service, newId: string, parts: readonly Contro
 
 /** Returns the release of a job's last successful task, or else its last good release. */
 function findWorkingRelease(view: View, job: Service): Pick<Service, 'spec' | 'registryAuth'> {
-  const success = newestTask(view.tasks.by('service', job.id).filter(hasCompleted))
+  const success = findNewestTask(view.tasks.by('service', job.id).filter(hasCompleted))
   if (success === undefined) return job.good ?? job
   const spec = { ...job.spec, Labels: success.serviceAnnotations.labels, TaskTemplate: success.spec }
   return { ...success, spec }

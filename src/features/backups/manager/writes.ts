@@ -17,7 +17,7 @@ import { hasReturned, describeOutage } from '../../../manager/data/leases.js'
 import { findActiveMove, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import {
@@ -53,7 +53,7 @@ type RestoreArgs = WriteArgs<'restoreVolume'>
 type TargetArgs = WriteArgs<'setBackupTarget'>
 
 export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: TargetArgs): void {
-  const { id: swarmId, backupTarget: before, formerBackupTarget } = existingCluster(tx)
+  const { id: swarmId, backupTarget: before, formerBackupTarget } = requireCluster(tx)
   const rotated = before?.former ? { url: before.url, former: before.former } : formerBackupTarget
   if (before?.former?.some(({ key }) => key === target?.key))
     throw wrongState(`'skep keys rotate' has replaced this key: use the new one, with ${before.url}`)
@@ -78,7 +78,7 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
 
 function takeOver(tx: Tx): void {
   checkTakeOver(tx)
-  tx.update('clusters', existingCluster(tx).id, { awaitsTakeOver: undefined })
+  tx.update('clusters', requireCluster(tx).id, { awaitsTakeOver: undefined })
   // The restored state may show a backup as running. Repeating it would stop a service that has just come back.
   for (const { id, failure } of tx.backups.list())
     tx.update('backups', id, { isRequested: undefined, dueSinceMs: failure && tx.clusterMs })

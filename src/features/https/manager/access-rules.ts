@@ -1,7 +1,7 @@
 import { memoize } from '../../../env/memoize.js'
 import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { userName, readSecretUsers } from '../../../manager/policy/password-secret.js'
-import { commonSubnets } from '../../../model/networks/ip.js'
+import { listCommonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
 import { createdClusterMs, getHostname, type Node, type Service, type Task } from '../../../model/objects.js'
 import {
@@ -84,7 +84,9 @@ function admittedAddresses(view: View, service: Service): Admitted<readonly stri
   const [newest, ...earlier] = labelsWith('allow', view, service)
   if (newest === undefined) return undefined
   const [id, labels] = newest
-  return findCommon([id, readList(labels)], earlier, (list, other) => commonSubnets(list, readList(other)))
+  return findCommon([id, readList(labels)], earlier, (list, other) =>
+    listCommonSubnets(list, readList(other)),
+  )
 }
 
 /** Returns a site's users, or the reason why it has none. Undefined if it needs no password. */

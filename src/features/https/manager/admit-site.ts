@@ -13,7 +13,7 @@ import {
   getAuthSecret,
   isProxy,
   matchesHost,
-  sitePrefixes,
+  listSitePrefixes,
   siteSecrets,
   isSamePrefix,
   isSite,
@@ -121,7 +121,7 @@ function checkCertificate(view: View, { spec: { Labels } }: Service): void {
     throw badRequest(
       `${certificate}. Create one with: cat fullchain.pem key.pem | docker secret create NAME -`,
     )
-  const uncovered = sitePrefixes(Labels).find(({ host }) => !coversHost(certificate, host))
+  const uncovered = listSitePrefixes(Labels).find(({ host }) => !coversHost(certificate, host))
   if (uncovered !== undefined)
     throw badRequest(
       `the certificate in secret ${secret} is for ${certificate.names.join(', ')}, not for ${uncovered.host}`,
@@ -135,13 +135,13 @@ function checkCertificate(view: View, { spec: { Labels } }: Service): void {
 function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Service): void {
   const isSameStack = getStackName(service) === getStackName(other)
   const claimed = (isSameStack ? [other.spec] : siteSpecs(tx, other)).flatMap(({ Labels }) =>
-    sitePrefixes(Labels),
+    listSitePrefixes(Labels),
   )
   if (claimed.length === 0) return
   const name = tx.visibility.includes(getStackName(other)) ? other.spec.Name : hidden
   const isAdministrator = tx.visibility.includes(undefined)
-  const earlier = sitePrefixes(before.Labels)
-  for (const route of sitePrefixes(service.spec.Labels)) {
+  const earlier = listSitePrefixes(before.Labels)
+  for (const route of listSitePrefixes(service.spec.Labels)) {
     const { host, path } = route
     const conflicts = (prefix: UrlPrefix) =>
       prefix.host === host

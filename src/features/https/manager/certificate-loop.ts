@@ -1,7 +1,7 @@
 import type { Web } from '../../../env/web.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
-import { liveReleases } from '../../../model/services/releases.js'
-import { isProxy, sitePrefixes } from '../../../model/services/sites.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
+import { listLiveReleases } from '../../../model/services/releases.js'
+import { isProxy, listSitePrefixes } from '../../../model/services/sites.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { hasServingProxy, orderedHosts } from './proxy-state.js'
 import { getAcmeSettings, planNextStep } from './plan.js'
@@ -27,7 +27,7 @@ export function createCertificateLoop(web: Web): LoopFactory {
     function visit(host: string, isWanted: boolean): void {
       const certificate = view.certificates.get(host)
       if (certificate === undefined && !isWanted) return hosts.forget(host)
-      const settings = getAcmeSettings(existingCluster(view))
+      const settings = getAcmeSettings(requireCluster(view))
       const { kind, atMs } = planNextStep(certificate ?? {}, isWanted, settings, env.nowMs())
       if (atMs > env.nowMs()) hosts.addAfter(host, Math.min(atMs - env.nowMs(), maxTimerMs))
       else if (hosts.startedWithin(pacingMs) >= maxStarts) hosts.addAfter(host, pacingMs)
@@ -48,8 +48,8 @@ export function createCertificateLoop(web: Web): LoopFactory {
         else if (change.table === 'clusters') addAll()
         else if (change.table === 'tasks' && isProxy(change.after?.serviceAnnotations.labels)) addWanted()
         else if (change.table === 'services')
-          for (const { spec } of [change.before ?? [], change.after ?? []].flat().flatMap(liveReleases))
-            for (const { host } of sitePrefixes(spec.Labels)) hosts.add(host)
+          for (const { spec } of [change.before ?? [], change.after ?? []].flat().flatMap(listLiveReleases))
+            for (const { host } of listSitePrefixes(spec.Labels)) hosts.add(host)
       },
       tick() {
         if (failedSites.take().length > 0) addAll()

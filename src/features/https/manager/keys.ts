@@ -1,7 +1,7 @@
 import { generateKey, privateKeyPem } from '../../../ca/keys.js'
 import type { Env } from '../../../env/env.js'
 import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import type { Cluster } from '../../../model/objects.js'
 import { formatTime } from '../../../model/text/time.js'
 import type { Patch } from '../../../store/action.js'
@@ -83,7 +83,7 @@ function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
 export const siteKeyPart: KeyPart = {
   keys: { 'ACME account': acmeAccount, "sites' keys": siteKeys },
   replaceKeys(env, tx, { step }) {
-    const cluster = existingCluster(tx)
+    const cluster = requireCluster(tx)
     if (step === 'swarm') tx.update('clusters', cluster.id, newAccountKey(env, cluster))
   },
 }

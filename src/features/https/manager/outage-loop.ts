@@ -3,7 +3,7 @@ import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import type { Service } from '../../../model/objects.js'
 import { getRelease } from '../../../model/services/releases.js'
 import { isSite, parseRoutes } from '../../../model/services/sites.js'
-import { isLive, newestTask, servesAsDesired } from '../../../model/tasks/task-predicates.js'
+import { isLive, findNewestTask, servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { OutageWatch, pollMs } from './outage.js'
@@ -54,7 +54,7 @@ export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
       if (watch === undefined || !tasks.some(isLive))
         return store.update((tx) => recordResponses(tx, service, [], undefined))
 
-      const newest = newestTask(tasks.filter(servesAsDesired))
+      const newest = findNewestTask(tasks.filter(servesAsDesired))
       // During an update, probes would distort the request counts by which a canary is judged.
       if (newest === undefined || isUpdating(service)) return watch.restart()
 

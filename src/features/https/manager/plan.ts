@@ -1,6 +1,6 @@
 import { thumbprintOf } from './acme.js'
 import { backoffMs } from '../../../env/backoff.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type {
   AcmeAccount,
@@ -127,7 +127,7 @@ export function listRetiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster):
 
 /** Lists the certificates of replaced keys that the proxies no longer get, and that are neither revoked nor expired. */
 export function retiredChains(view: View, nowMs: number) {
-  const settings = getAcmeSettings(existingCluster(view))
+  const settings = getAcmeSettings(requireCluster(view))
   return view.certificates
     .list()
     .flatMap(({ id: host, former = [] }) => former.map((chain) => ({ ...chain, host })))

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
 import { getHostname, type Node, type Service } from '../../../model/objects.js'
-import { liveReleases } from '../../../model/services/releases.js'
+import { listLiveReleases } from '../../../model/services/releases.js'
 import { isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
 import { parseRoutes, formatSiteUrl, type SiteOutage, type UrlPrefix } from '../../../model/services/sites.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
@@ -58,7 +58,7 @@ export async function probe(
 
 /** Lists the URLs of all releases that a site may run. */
 export function listUrls(service: Service): readonly string[] {
-  const routes = liveReleases(service).flatMap(({ spec }) => parseRoutes(spec.Labels))
+  const routes = listLiveReleases(service).flatMap(({ spec }) => parseRoutes(spec.Labels))
   return [...new Set(routes.map((route) => formatSiteUrl(route, service.spec.Labels)))]
 }
 

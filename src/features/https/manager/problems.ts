@@ -8,7 +8,7 @@ import {
   type Warning,
 } from '../../../manager/problems/problem.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
-import { grantsOfKind } from '../../../model/access/access.js'
+import { listGrantsOfKind } from '../../../model/access/access.js'
 import { getHostname, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import {
   followedImage,
@@ -22,9 +22,9 @@ import {
   challengePath,
   isSamePrefix,
   isSite,
-  outageText,
+  formatOutage,
   parseRoutes,
-  sitePrefixes,
+  listSitePrefixes,
   parseTls,
   formatSiteUrl,
   type CertificateState,
@@ -75,7 +75,7 @@ export function listSiteStates(
   const hasProxy = hasServingProxy(view)
   const portFault = serving.length === 0 ? running.map(getPortFault).find(Boolean) : undefined
   const users = siteUsers(view, service)
-  return sitePrefixes(spec.Labels).map((route) => {
+  return listSitePrefixes(spec.Labels).map((route) => {
     const { host, redirectTo } = route
     const state: CertificateState =
       tls.mode === 'secret'
@@ -180,7 +180,7 @@ export function findSiteProblems(
 
 /** Finds the host names that a service shares with a stack whose deployers may serve there. */
 export function findSharedHostWarnings(view: View, service: Service): readonly Warning[] {
-  const listHosts = ({ spec }: Service) => sitePrefixes(spec.Labels).map(({ host }) => host)
+  const listHosts = ({ spec }: Service) => listSitePrefixes(spec.Labels).map(({ host }) => host)
   const { Name: name } = service.spec
   return [...new Set(listHosts(service))].flatMap((host) =>
     view.stacks
@@ -188,7 +188,7 @@ export function findSharedHostWarnings(view: View, service: Service): readonly W
       .filter(
         ({ id, grants }) =>
           id !== getStackName(service) &&
-          grantsOfKind(grants, 'host').includes(host) &&
+          listGrantsOfKind(grants, 'host').includes(host) &&
           view.services.by('stack', id).some((other) => listHosts(other).includes(host)),
       )
       .map(({ id }) => ({
@@ -244,7 +244,7 @@ export function findOutageProblems(service: Service): readonly Problem[] {
       command: argv('skep logs --tail 50', name),
     },
   ]
-  const text = `the site ${name} keeps failing: ${outageText(outage)}`
+  const text = `the site ${name} keeps failing: ${formatOutage(outage)}`
   return [
     { id: outageId(service), topic: problemId('outage', id), kind: 'site', text, remedies, services: [name] },
   ]

@@ -4,13 +4,13 @@ import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { liveReleases } from '../../../model/services/releases.js'
+import { listLiveReleases } from '../../../model/services/releases.js'
 import {
   closedSite,
   isSamePrefix,
   maxProtections,
   parseRoutes,
-  sitePrefixes,
+  listSitePrefixes,
   parseTls,
   type ChainAndKey,
   type ServedSite,
@@ -55,7 +55,9 @@ export function listProxyNodes(view: View): readonly Node[] {
  * them.
  */
 function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
-  const [current = [], ...earlier] = listSpecsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
+  const [current = [], ...earlier] = listSpecsInUse(view, service).map(({ Labels }) =>
+    listSitePrefixes(Labels),
+  )
   const inherited: UrlPrefix[] = []
   for (const prefix of earlier.flat()) {
     if (inherited.some((other) => isSamePrefix(other, prefix))) continue
@@ -66,19 +68,19 @@ function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
 }
 
 function claimsPrefix(site: Service, prefix: UrlPrefix): boolean {
-  return sitePrefixes(site.spec.Labels).some((other) => isSamePrefix(other, prefix))
+  return listSitePrefixes(site.spec.Labels).some((other) => isSamePrefix(other, prefix))
 }
 
 /** Lists the host names of a site for which the leader orders certificates. */
 export function orderedHosts(view: View, service: Service): readonly string[] {
   return listSpecsInUse(view, service)
     .filter(({ Labels }) => parseTls(Labels).mode === 'auto')
-    .flatMap(({ Labels }) => sitePrefixes(Labels))
+    .flatMap(({ Labels }) => listSitePrefixes(Labels))
     .map(({ host }) => host)
 }
 
 function summarizeService({ id, spec: { Name, Labels } }: Service) {
-  return { serviceId: id, name: Name, prefixes: sitePrefixes(Labels), tls: parseTls(Labels).mode }
+  return { serviceId: id, name: Name, prefixes: listSitePrefixes(Labels), tls: parseTls(Labels).mode }
 }
 
 function servedSite(view: View, service: Service, nodes: readonly NodeAddress[]): ServedSite {
@@ -145,16 +147,16 @@ export function collectSites(view: View, tryKey = noBoundary): Sites {
  * a proxy could prefer them to the new ones.
  */
 function listSiteCertificates(view: View, service: Service): readonly ChainAndKey[] {
-  const hosts = new Set(sitePrefixes(service.spec.Labels).map(({ host }) => host))
+  const hosts = new Set(listSitePrefixes(service.spec.Labels).map(({ host }) => host))
   const servesOldHost = listPrefixes(view, service).some(({ host }) => !hosts.has(host))
-  const releases = servesOldHost ? liveReleases(service) : [service]
+  const releases = servesOldHost ? listLiveReleases(service) : [service]
   return releases.flatMap(({ spec }) => listSpecCertificates(view, spec))
 }
 
 function listSpecCertificates(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
   const tls = parseTls(Labels)
   if (tls.mode === 'auto')
-    return sitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
+    return listSitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
   if (tls.mode !== 'secret') return []
   const certificate = readSecretCertificate(view, tls.secret)
   return typeof certificate === 'object' ? [certificate] : []

@@ -1,7 +1,7 @@
 import { isFinalRefusal, withAcmeSession } from './acme.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'
@@ -55,14 +55,14 @@ export function createRetirementLoop(web: Web): LoopFactory {
 
 async function closeAccounts(context: Context): Promise<boolean> {
   const { env, store } = context
-  for (const account of listRetiredAccounts(existingCluster(store.view))) {
+  for (const account of listRetiredAccounts(requireCluster(store.view))) {
     const { failure: last, url, directory, keyPem } = account
     const isOver = last !== undefined && env.nowMs() - last.sinceMs > giveUpMs
     if (last?.isFinal && !isOver) continue
     const failure = isOver ? undefined : await attempt(context, account, close(context, account))
     if (last !== undefined && failure?.text === last.text) continue
     await store.update((tx) => {
-      const { id, acmeAccounts: all = [] } = existingCluster(tx)
+      const { id, acmeAccounts: all = [] } = requireCluster(tx)
       const isOther = (account: AcmeAccount) =>
         account.keyPem !== keyPem || account.directory !== directory || account.url !== url
       const acmeAccounts = all.flatMap((account) =>
@@ -71,7 +71,7 @@ async function closeAccounts(context: Context): Promise<boolean> {
       tx.update('clusters', id, { acmeAccounts })
     })
   }
-  return listRetiredAccounts(existingCluster(store.view)).every(({ failure }) => failure?.isFinal)
+  return listRetiredAccounts(requireCluster(store.view)).every(({ failure }) => failure?.isFinal)
 }
 
 /** Deactivates an ACME account. Changing its key would not be enough, because an attacker may have open orders. */

@@ -10,14 +10,14 @@ import { argv } from '../../../model/text/shell.js'
 import {
   defaultProxyMemoryBytes,
   isSamePrefix,
-  sitePrefixes,
+  listSitePrefixes,
   getTlsSecret,
   toWildcard,
   type UrlPrefix,
 } from '../../../model/services/sites.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import type { View } from '../../../store/store.js'
 import { listNodeAddresses, listTrustedSubnets, withoutNodes } from './site-clients.js'
 import { getNewestAccessRules } from './access-rules.js'
@@ -56,7 +56,7 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
   return (site) => {
     const { Labels, Mode: mode } = site.spec
     const { allow, users } = getNewestAccessRules(view, site)
-    const prefixes = sitePrefixes(Labels)
+    const prefixes = listSitePrefixes(Labels)
     const isProtected = (allow ?? users) !== undefined
     const tasks = isGlobal(site.spec)
       ? nodeCount
@@ -132,7 +132,7 @@ export function checkProxyMemory(
     if (bytes > fraction * memory)
       throw errorWithRemedies(
         'InvalidArgument',
-      )`the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. To make room, an administrator can ${otherStep('give the proxy more memory', argv('skep http on --memory SIZE'))}`
+      )`the sites ${whose} would take ${formatBytes(bytes)} of each proxy's memory, and may take ${formatBytes(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. To make room, an administrator can ${otherStep('give the proxy more memory', argv('skep http on --memory SIZE'))}`
   }
   const stack = getStackName(site)
   const others = view.services.unsorted().filter(({ id }) => id !== site.id)

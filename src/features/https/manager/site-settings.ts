@@ -6,7 +6,7 @@ import {
   listAccessRules,
   isSite,
   isWildcardHost,
-  publishedRoute,
+  findPublishedRoute,
   parseRoutes,
   shadows,
   parseTls,
@@ -96,7 +96,7 @@ function checkPorts(spec: ServiceSpec): void {
   const { Labels = {}, EndpointSpec: endpoint } = spec
   const published = endpoint?.Ports ?? []
   const [rule] = listAccessRules(Labels)
-  const open = publishedRoute(spec)
+  const open = findPublishedRoute(spec)
   if (rule !== undefined && open !== undefined)
     throw refusal(`skep.http.${rule}`, `does not protect a published port: stop publishing port ${open.port}`)
   const onProxy = "set it on the proxy's service"

@@ -4,7 +4,7 @@ import { generateKey, parsePrivateKey, privateKeyPem } from '../../../ca/index.j
 import { coversHost, parseSiteCertificate } from '../../../ca/site-certificate.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
-import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import type { AcmeAccount, HostCertificate, IssuedChain } from '../../../model/objects.js'
 import type { Patch } from '../../../store/action.js'
@@ -112,7 +112,7 @@ function remove({ store, host }: StepContext): Promise<void> {
 
 function accountKey({ env, store }: StepContext): Promise<string> {
   return store.update((tx) => {
-    const { id, acmeKeyPem: known } = existingCluster(tx)
+    const { id, acmeKeyPem: known } = requireCluster(tx)
     const acmeKeyPem = known ?? privateKeyPem(generateKey(env))
     if (known === undefined) tx.update('clusters', id, { acmeKeyPem })
     return acmeKeyPem
@@ -122,7 +122,7 @@ function accountKey({ env, store }: StepContext): Promise<string> {
 /** Stores an account's URL. If an attacker changes the account's key, only the URL can still identify it. */
 async function noteAccount({ store }: StepContext, account: AcmeAccount): Promise<void> {
   await store.update((tx) => {
-    const { id, acmeAccounts: known = [] } = existingCluster(tx)
+    const { id, acmeAccounts: known = [] } = requireCluster(tx)
     if (!known.some(({ url, keyPem }) => url === account.url && keyPem === account.keyPem))
       tx.update('clusters', id, { acmeAccounts: [...known, account] })
   })

@@ -15,7 +15,7 @@ import { getLocalDigest, minStorageNodes } from '../../../model/images/local-ima
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { getPinnedImage, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
-import { liveReleases, storedSpecs } from '../../../model/services/releases.js'
+import { listLiveReleases, listStoredSpecs } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/tasks/task-predicates.js'
@@ -54,7 +54,7 @@ export interface DesiredTransfer extends Pick<TransferRequest, 'image' | 'into'>
 export function computeImageUse(view: View): ImageUse {
   const current = view.services
     .unsorted()
-    .flatMap((service) => storedSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
+    .flatMap((service) => listStoredSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
   const specs = [...current, ...view.revisions.unsorted()].filter(
     ({ spec }) => getLocalDigest(spec) !== undefined,
   )
@@ -74,7 +74,7 @@ export function computeImageUse(view: View): ImageUse {
   })
   const pinnedIds = pinned.map(({ id }) => id)
   return {
-    idle: new Set(idle.flatMap(liveReleases).flatMap(({ spec }) => getLocalDigest(spec) ?? [])),
+    idle: new Set(idle.flatMap(listLiveReleases).flatMap(({ spec }) => getLocalDigest(spec) ?? [])),
     digests: new Set([...built, ...pinnedIds]),
     recent: new Set([...recent.flatMap((spec) => getLocalDigest(spec) ?? []), ...pinnedIds]),
     mirrored: new Set(pinnedIds.filter((id) => !built.has(id))),
@@ -99,7 +99,7 @@ export function listRequestableSpecs(view: View, nodeId: string): readonly Servi
   const services = [...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
   return [
     ...own.map(({ spec, serviceAnnotations }) => ({ Labels: serviceAnnotations.labels, TaskTemplate: spec })),
-    ...services.flatMap(liveReleases).map(({ spec }) => spec),
+    ...services.flatMap(listLiveReleases).map(({ spec }) => spec),
   ]
 }
 

@@ -11,7 +11,7 @@ import { getHostname, type LocalImage, type Node } from '../../../model/objects.
 import {
   hashImageName,
   getPinnedImage,
-  provenConfigs,
+  listProvenConfigs,
   type PinnedImage,
 } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
@@ -157,7 +157,7 @@ export class ImageSupply {
   ): Promise<void> {
     const { env, store, getCallee } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
-    const genuine = [...provenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
+    const genuine = [...listProvenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
     // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")

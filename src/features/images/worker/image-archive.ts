@@ -11,7 +11,7 @@ import { errorText, SwarmError, badRequest } from '../../../model/errors.js'
 import { stripAlgorithm } from '../../../model/images/local-images.js'
 import { Shape } from '../../../model/validation/shape.js'
 import type { Platform } from '../../../model/spec/index.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import type { BlobStore } from './blob-store.js'
 import { nodePlatform } from './engine-images.js'
 import {
@@ -197,6 +197,8 @@ export function imageLimit(): (bytes: number) => void {
   return (bytes) => {
     total += bytes
     if (total > maxImageBytes)
-      throw badRequest(`the image is larger than ${byteText(maxImageBytes)}: push it to a registry instead`)
+      throw badRequest(
+        `the image is larger than ${formatBytes(maxImageBytes)}: push it to a registry instead`,
+      )
   }
 }

@@ -4,8 +4,8 @@ import type { Files } from '../../../env/io.js'
 import { isTransient } from '../../../model/errors.js'
 import { localImageTag } from '../../../model/images/local-images.js'
 import { listManifests, hashImageName } from '../../../model/images/pinned-images.js'
-import { progressText } from '../../../model/images/pull-progress.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatProgress } from '../../../model/images/pull-progress.js'
+import { formatBytes } from '../../../model/text/units.js'
 import { maxOfferedManifests, type ImageOffer, type RequestState } from '../calls.js'
 import { manifestPaths } from '../../../worker/engine/directories.js'
 import type { EngineImages, ListedImage } from './engine-images.js'
@@ -29,7 +29,7 @@ export async function requestImage(
     try {
       const { state, image, doneBytes, totalBytes } = await ask()
       if (state !== 'running') return image
-      onProgress?.(totalBytes > 0 ? progressText(doneBytes, totalBytes) : byteText(doneBytes))
+      onProgress?.(totalBytes > 0 ? formatProgress(doneBytes, totalBytes) : formatBytes(doneBytes))
       repliedAtMs = env.monotonicMs()
     } catch (error) {
       if (!isTransient(error) || env.monotonicMs() - repliedAtMs > leaderlessMs) throw error

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { formatTable } from '../../../cli/table.js'
 import { splitIntoChunks } from '../../../env/chunks.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import { call } from '../../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../../../cli/flags.js'
 import { isStdoutOpen, redraw } from '../../../cli/output.js'
@@ -54,7 +54,7 @@ export function formatUsage(
     ...usage.nodes.map(({ hostname, disk, ...row }) => [
       hostname,
       ...cells(row),
-      disk === undefined ? '-' : `${byteText(disk.freeBytes)} of ${byteText(disk.totalBytes)}`,
+      disk === undefined ? '-' : `${formatBytes(disk.freeBytes)} of ${formatBytes(disk.totalBytes)}`,
     ]),
   ])
   const services = formatTable([
@@ -87,7 +87,7 @@ function siteLines({ services }: Usage): readonly string[] {
 function cells({ nanoCpus, memoryBytes }: Record<'nanoCpus' | 'memoryBytes', ResourceUsage>): string[] {
   const texts = ({ used, reserved, limit }: ResourceUsage, text: (amount: number) => string) =>
     [used, reserved || undefined, limit].map((amount) => (amount === undefined ? '-' : text(amount)))
-  return [...texts(nanoCpus, cpusText), ...texts(memoryBytes, byteText)]
+  return [...texts(nanoCpus, cpusText), ...texts(memoryBytes, formatBytes)]
 }
 
 /** Draws a bar for the highest value of each minute. The tallest bar is the peak. */
@@ -102,6 +102,6 @@ function charts({ stepSeconds, nanoCpus, memoryBytes }: Usage['history']): reado
   return formatTable([
     ['', 'PEAK', `LAST ${Math.ceil((nanoCpus.length * stepSeconds) / 60)} MIN`],
     ['CPUs', ...chart(nanoCpus, cpusText)],
-    ['Memory', ...chart(memoryBytes, byteText)],
+    ['Memory', ...chart(memoryBytes, formatBytes)],
   ])
 }

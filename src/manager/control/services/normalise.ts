@@ -1,6 +1,6 @@
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import {
-  canonical,
+  canonicalize,
   mountPropagations,
   mountTypes,
   ServiceSpecSchema,
@@ -38,7 +38,7 @@ export function normaliseServiceSpec(spec: ServiceSpec): ServiceSpec {
     ...(spec.EndpointSpec !== undefined && { EndpointSpec: normaliseEndpointSpec(spec.EndpointSpec) }),
     Mode: normaliseMode(spec.Mode ?? {}),
   }
-  return canonical(ServiceSpecSchema, normal)
+  return canonicalize(ServiceSpecSchema, normal)
 }
 
 function normaliseRuntime(task: TaskSpec, mode: ServiceMode | undefined): TaskSpec {

@@ -1,9 +1,9 @@
 // Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
 import { splitIntoChunks } from '../../../env/chunks.js'
-import { waitingText } from '../../../model/stacks/dependencies.js'
+import { describeWaiting } from '../../../model/stacks/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
 import { getHostname, type Service, type Task } from '../../../model/objects.js'
-import { dataTargets } from '../../../model/volumes/service-data.js'
+import { listDataTargets } from '../../../model/volumes/service-data.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -105,7 +105,7 @@ function mustReachFiles(view: View, service: Service): void {
   const { spec } = (owner && findSuccessorRelease(view, owner)) ?? service
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // A service with named data follows that data instead, also after a move or a failover.
-  if (dataTargets(spec).length > 0) return
+  if (listDataTargets(spec).length > 0) return
   const paths = listAnonymousTargets(spec, tasks)
   const node = view.nodes.get(owner?.nodeId)
   if (paths.length === 0 || node === undefined) return
@@ -155,7 +155,7 @@ function restartTask(tx: Tx, task: Task): void {
 function startInOrder(tx: Tx, services: readonly Service[]): void {
   const names = new Set(services.map(({ spec }) => spec.Name))
   for (const service of services) {
-    const waitsFor = waitingText(service.dependsOn?.filter(({ dependsOn }) => names.has(dependsOn)) ?? [])
+    const waitsFor = describeWaiting(service.dependsOn?.filter(({ dependsOn }) => names.has(dependsOn)) ?? [])
     if (waitsFor !== undefined && !mayWaitForever(tx, service, tx.clusterMs))
       tx.update('services', service.id, { waitsFor })
   }

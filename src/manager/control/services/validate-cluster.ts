@@ -1,7 +1,7 @@
 import { foreignService } from '../../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
 import { listPortsInUse } from '../../policy/ports-in-use.js'
-import { publishedText } from '../../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
@@ -44,7 +44,7 @@ export function checkIngressPresent(view: View, spec: ServiceSpec): void {
 export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): void {
   const modes = new Map<string, Set<string>>()
   for (const port of published(spec.EndpointSpec?.Ports)) {
-    const key = publishedText(port)
+    const key = formatPublishedPort(port)
     modes.set(key, (modes.get(key) ?? new Set()).add(port.PublishMode ?? ''))
   }
   if (modes.size === 0) return
@@ -57,7 +57,7 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
     const ports = [...published(service.spec.EndpointSpec?.Ports), ...published(listPortsInUse(service))]
     for (const port of ports) {
-      const newModes = modes.get(publishedText(port))
+      const newModes = modes.get(formatPublishedPort(port))
       const isHost = port.PublishMode === 'host'
       if (newModes === undefined || (isHost && !newModes.has('ingress'))) continue
       throw portConflict(tx, service, port, isHost ? 'a host-published port' : 'an ingress port')

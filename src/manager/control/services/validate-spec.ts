@@ -2,7 +2,7 @@ import { checkDiscovery } from '../../../model/services/discovery.js'
 import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import { badSpec, badField } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
-import { mountAt } from '../../../model/volumes/service-data.js'
+import { findMountAt } from '../../../model/volumes/service-data.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import { badLabel, checkLabels, readValidLabel } from '../../../model/labels/index.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
@@ -66,7 +66,7 @@ function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void
 export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void {
   const known = ['all', ...(readValidLabel(before?.Labels, 'skep.data') ?? [])]
   for (const path of readValidLabel(spec.Labels, 'skep.data') ?? []) {
-    if (known.includes(path) || mountAt(spec, path)?.Source) continue
+    if (known.includes(path) || findMountAt(spec, path)?.Source) continue
     throw badLabel(
       'skep.data',
       `label skep.data names ${path}, but the service has no named volume or bind mount there: write the mount's path in the container`,

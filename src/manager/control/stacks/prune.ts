@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto'
 import { byText } from '../../../env/order.js'
 import { getStackVisibility } from '../../../model/access/visibility.js'
 import type { Pruned } from '../../../model/stacks/deployment.js'
-import { publishedText } from '../../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
-import { writableMounts } from '../../../model/volumes/service-data.js'
-import { isSamePrefix, sitePrefixes } from '../../../model/services/sites.js'
+import { listWritableMounts } from '../../../model/volumes/service-data.js'
+import { isSamePrefix, listSitePrefixes } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
@@ -83,8 +83,8 @@ export function findNeededResource(
   spec: ServiceSpec,
   existing?: Service,
 ): string | undefined {
-  const routes = sitePrefixes(old.spec.Labels)
-  const route = sitePrefixes(spec.Labels).find((prefix) =>
+  const routes = listSitePrefixes(old.spec.Labels)
+  const route = listSitePrefixes(spec.Labels).find((prefix) =>
     routes.some((other) => isSamePrefix(prefix, other)),
   )
   if (route !== undefined) return `route ${route.host}${route.path}`
@@ -101,9 +101,9 @@ function listClaims(
   const isOnHost = joinedNetworks(spec).some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')
   const claims = ports
     .filter(({ PublishedPort }) => PublishedPort)
-    .map((port) => `port ${publishedText(port)}`)
+    .map((port) => `port ${formatPublishedPort(port)}`)
   if (isOnHost) claims.push("ports in the host's network")
-  for (const { Source } of writableMounts(spec)) claims.push(`data in ${Source}`)
+  for (const { Source } of listWritableMounts(spec)) claims.push(`data in ${Source}`)
   return claims
 }
 

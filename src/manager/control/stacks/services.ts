@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { ownValue } from '../../../env/own.js'
-import { findCycle, waitingText, type Dependency } from '../../../model/stacks/dependencies.js'
+import { findCycle, describeWaiting, type Dependency } from '../../../model/stacks/dependencies.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/images/image-reference.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
@@ -254,7 +254,7 @@ function applyService(
   const auth = more.registryAuth !== undefined && { registryAuth: more.registryAuth }
   const waits = {
     dependsOn: dependsOn.length === 0 ? undefined : dependsOn,
-    waitsFor: waitingText(dependsOn),
+    waitsFor: describeWaiting(dependsOn),
   }
   if (existing === undefined) {
     const id = newId(env)
@@ -334,7 +334,7 @@ function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   else if (tasks.length === 0)
     return isUnfinished ? { action: 'update', note: 'continues its unfinished update' } : {}
   for (const { id } of tasks) tx.update('tasks', id, { requested: { retry: true } })
-  const waitsFor = waitingText(service.dependsOn ?? [])
+  const waitsFor = describeWaiting(service.dependsOn ?? [])
   if (waitsFor !== undefined) tx.update('services', service.id, { waitsFor })
   if (service.isStopped) return { action: 'update', note: 'starts again after its stop' }
   const replicas = tasks.length === 1 ? '1 replica that is' : `${tasks.length} replicas that are`

@@ -5,7 +5,7 @@ import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/networks/data-path.js'
 import { getEncryptionPhase, hasTunnels, type EncryptionPhase } from '../../../model/networks/encryption.js'
-import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
+import { getAwaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
 import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { isDesired, isOpeningPorts, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
@@ -160,7 +160,7 @@ export class NetworkIndex {
           break
         case 'nodes':
           this.setNode(change.id, change.after)
-          if ([isOutOfService, awaySinceMs].some((fact) => fact(change.before) !== fact(change.after)))
+          if ([isOutOfService, getAwaySinceMs].some((fact) => fact(change.before) !== fact(change.after)))
             for (const task of this.#view.tasks.by('node', change.id)) this.setTask(task.id, task)
           break
         case 'clusters':

@@ -10,12 +10,12 @@ import {
 } from '../../../model/networks/data-path.js'
 import { dataPathNetwork } from '../../../model/networks/data-path-network.js'
 import { fieldGroup } from '../../../model/field-group.js'
-import { publishedText } from '../../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
-import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
+import { getAwaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
 import {
   createdClusterMs,
   predefinedNetworkLabel,
@@ -28,7 +28,7 @@ import {
 } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/nodes/node-address.js'
 import { hostAddress } from '../../../model/networks/peer-checks.js'
-import { liveReleases } from '../../../model/services/releases.js'
+import { listLiveReleases } from '../../../model/services/releases.js'
 import { isProxy, proxyNetwork, parseRoutes, listAccessRuleIds } from '../../../model/services/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -139,7 +139,7 @@ export function buildEndpointRow(
   row.names = []
   row.routes = parseRoutes(labels)
   row.createdMs = createdClusterMs(task)
-  const staleSinceMs = isProxy(labels) ? awaySinceMs(node) : undefined
+  const staleSinceMs = isProxy(labels) ? getAwaySinceMs(node) : undefined
   if (staleSinceMs !== undefined) row.staleSinceMs = staleSinceMs
   const accessRules = listAccessRuleIds(labels)
   if (accessRules.length > 0) row.accessRules = accessRules
@@ -210,7 +210,7 @@ function getTaskHostname(task: Task, node: Node | undefined): string {
 }
 
 const listAttachments = (service: Service) =>
-  liveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
+  listLiveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
 
 /** Returns the aliases that a service's live releases have in a network. */
 function listAliases(service: Service, networkId: string): readonly string[] {
@@ -275,6 +275,6 @@ function listKeptAddresses(service: Service, kept: readonly PortConfig[]): reado
     const { publishAddr } = parseNetworkLabels(findReleaseWithPort(service, port)?.spec.Labels)
     const getAddresses = publishAddrsOfPorts(publishAddr)
     const addresses = getAddresses(port.PublishedPort ?? 0, port.TargetPort ?? 0, port.Protocol || 'tcp')
-    return addresses.map((address) => `${publishedText(port)}=${address}`)
+    return addresses.map((address) => `${formatPublishedPort(port)}=${address}`)
   })
 }

@@ -1,4 +1,4 @@
-import { waitingText, type Dependency } from '../../../model/stacks/dependencies.js'
+import { describeWaiting, type Dependency } from '../../../model/stacks/dependencies.js'
 import type { Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -72,7 +72,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
     if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) unmet.push(dependency)
     else if (other !== undefined && !isMet(view, other, dependency, nowMs)) unmet.push(dependency)
   }
-  const text = waitingText(unmet)
+  const text = describeWaiting(unmet)
   if (text !== undefined) return text
   if (deployment?.attempt.isHalted) return 'waits for another deployment, because its own has failed'
   return undefined

@@ -1,4 +1,4 @@
-import { released } from '../../../model/volumes/cluster-volumes.js'
+import { markReleased } from '../../../model/volumes/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
 import { isActiveTask, isDead } from '../../../model/tasks/task-predicates.js'
 import type { LoopFactory } from '../../loop/loop.js'
@@ -52,6 +52,6 @@ export function withUnusedReleased(
   tasks: readonly Task[],
 ): readonly VolumePublishStatus[] | undefined {
   const users = new Set(tasks.filter((task) => !isDead(task)).map(({ nodeId }) => nodeId))
-  const next = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
+  const next = publishStatus.map((status) => (users.has(status.nodeId) ? status : markReleased(status)))
   return next.every((status, at) => status === publishStatus[at]) ? undefined : next
 }

@@ -3,7 +3,7 @@ import { parseCronRules, nextRunMs, type RunOutcome, type TimeSpan } from '../..
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
 import type { Node, Service } from '../../../model/objects.js'
 import { getServiceMode } from '../../../model/services/service-mode.js'
-import { endedByItself, hasCompleted, newestTask } from '../../../model/tasks/task-predicates.js'
+import { endedByItself, hasCompleted, findNewestTask } from '../../../model/tasks/task-predicates.js'
 import { formatTime } from '../../../model/text/time.js'
 import { parseSchedule, type CronSchedule } from '../../../model/services/schedule.js'
 import { startRun, withEndedRun } from '../../policy/cron-runs.js'
@@ -100,7 +100,7 @@ function getRunOutcome(view: JobView, iteration: number): RunOutcome {
     }
   const slots = isGlobal ? groupByNode(tasks) : groupBySlot(tasks)
   const failedSlots = [...slots.values()].filter((slotTasks) => !slotTasks.some(hasCompleted))
-  const failed = newestTask(failedSlots.flat())
+  const failed = findNewestTask(failedSlots.flat())
   if (failed === undefined) return { result: 'succeeded', exitCode: 0 }
   const exitCode = failed.status.container?.exitCode ?? 0
   return {

@@ -13,7 +13,7 @@ import {
   isDead,
   isDesired,
   isMarkedForRemoval,
-  newestTask,
+  findNewestTask,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isTaskDirty } from '../dirty.js'
@@ -164,7 +164,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const { service, nowMs, nodeOf } = view
   if (tasks.some(hasCompleted)) return { state: 'complete' }
   const desired = tasks.filter(isDesired)
-  const task = newestTask(desired)
+  const task = findNewestTask(desired)
   if (task === undefined) return planStoppedSlot(tasks, view)
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
 
@@ -190,7 +190,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
 
 /** Plans a slot whose tasks have all been told to stop, and of which none has completed. */
 function planStoppedSlot(tasks: readonly Task[], { service, nodeOf }: JobView): SlotOutcome {
-  const last = newestTask(tasks)
+  const last = findNewestTask(tasks)
   if (last !== undefined) {
     if (isOneOff(service.spec)) return { state: 'given up' }
     if (isFinal(last) && last.requested?.retry !== true) return { state: 'given up' }
@@ -229,7 +229,7 @@ function listSurplusHistory({ service, tasks, historyLimit }: JobView, iteration
   for (const slotTasks of groups.values()) {
     const count = slotTasks.length - historyLimit
     if (count <= 0) continue
-    const last = newestTask(slotTasks.filter((task) => task.jobIteration === iteration))
+    const last = findNewestTask(slotTasks.filter((task) => task.jobIteration === iteration))
     const oldestFirst = slotTasks
       .filter((task) => task !== last && isDead(task))
       .filter((task) => task.jobIteration !== iteration || !hasCompleted(task))

@@ -1,7 +1,7 @@
 import { getHostname, type Node, type Overlap, type Task } from '../../../model/objects.js'
-import { isActiveTask, isRunning, newestTask, standsBy } from '../../../model/tasks/task-predicates.js'
+import { isActiveTask, isRunning, findNewestTask, standsBy } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import type { OverlapFacts, TaskMemory } from '../../../wire/calls/overlap-call.js'
@@ -98,7 +98,7 @@ function judgeOverlap(view: View, { old, node, source, target }: Survey, nowMs: 
   if (memoryBytes * margin <= availableBytes) return { memoryBytes }
   return {
     memoryBytes,
-    obstacle: `${getHostname(node)} lacks the memory for a second task of ${byteText(memoryBytes)}`,
+    obstacle: `${getHostname(node)} lacks the memory for a second task of ${formatBytes(memoryBytes)}`,
   }
 }
 
@@ -108,7 +108,7 @@ const memoryByTask = ({ tasks }: OverlapFacts) => new Map(tasks.map((task) => [t
 function growthBytes(view: View, task: Task, memory: ReadonlyMap<string, TaskMemory>): number {
   const overlap = task.rollout?.overlap
   const others = view.tasks.by('slot', slotKey(task)).filter(({ id }) => id !== task.id && memory.has(id))
-  const old = memory.get(newestTask(others)?.id ?? '')
+  const old = memory.get(findNewestTask(others)?.id ?? '')
   const expected = old?.lastMemoryBytes ?? old?.memoryBytes ?? overlap?.memoryBytes ?? 0
   const mayOverlap = overlap !== undefined && overlap.obstacle === undefined
   const mayStart = task.desiredState > TaskState.Ready || mayOverlap

@@ -1,7 +1,7 @@
 import type { DeploymentCause } from '../../../model/stacks/deployment.js'
 import { getHostname, type Service, type Task } from '../../../model/objects.js'
 import { registryFailure } from '../../../model/images/registry-failure.js'
-import { howItEnded } from '../../../model/tasks/task-end.js'
+import { describeTaskEnd } from '../../../model/tasks/task-end.js'
 import { neverStarted } from '../../../model/tasks/task-failure.js'
 import { endedByItself, hasCompleted } from '../../../model/tasks/task-predicates.js'
 import { taskStateName } from '../../../model/tasks/task-state.js'
@@ -23,7 +23,7 @@ export function findTaskCause(view: View, service: Service, task: Task): Deploym
   return {
     kind: classifyCause(view, service, task),
     serviceName: service.spec.Name,
-    text: howItEnded(task, node),
+    text: describeTaskEnd(task, node),
     taskId: task.id,
     ...(node && { nodeId: node.id, hostname: getHostname(node) }),
     ...(hasRun && endedByItself(task) && { exitCode: container.exitCode }),

@@ -3,9 +3,9 @@ import type { CronStatus } from '../../../model/services/cron.js'
 import { getLocalDigest } from '../../../model/images/local-images.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
-import { outageText } from '../../../model/services/sites.js'
+import { formatOutage } from '../../../model/services/sites.js'
 import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/tasks/task-predicates.js'
-import { counted } from '../../../model/text/units.js'
+import { formatCount } from '../../../model/text/units.js'
 import {
   awaitsVerdict,
   isPaused,
@@ -96,7 +96,7 @@ export function computeServiceState(view: View, service: Service, nowMs: number)
 /** Returns the state that users see: a site with an outage is failing, although its tasks run as they should. */
 export function getDisplayedState({ outage }: Service, current: ServiceState): ServiceState {
   if (outage === undefined || current.state !== 'converged') return current
-  return { ...current, state: 'failing', reason: outageText(outage) }
+  return { ...current, state: 'failing', reason: formatOutage(outage) }
 }
 
 /** Lists show this state if computing a service's state throws. Its problem has the error. */
@@ -228,7 +228,7 @@ function describeUpdate(
   const rollsBack = isRollingBack(service)
   // Users see "N of M running" too, which counts old and new tasks. A second "N of M" would look like a contradiction.
   const left = Math.min(outdated, desired)
-  if (left > 0) return `${counted(left, 'replica')} left to ${rollsBack ? 'roll back' : 'update'}`
+  if (left > 0) return `${formatCount(left, 'replica')} left to ${rollsBack ? 'roll back' : 'update'}`
   const noun = rollsBack ? 'rollback' : 'update'
   return lacksTasks ? `the ${noun} waits for its new tasks` : `the ${noun} monitors its new tasks`
 }

@@ -12,10 +12,10 @@ import {
   isDesired,
   isLive,
   isRunning,
-  newestTask,
+  findNewestTask,
   getPortFault,
 } from '../../../model/tasks/task-predicates.js'
-import { howItEnded } from '../../../model/tasks/task-end.js'
+import { describeTaskEnd } from '../../../model/tasks/task-end.js'
 import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
@@ -68,7 +68,7 @@ export function collectSlotFacts(view: View, service: Service, nowMs: number): S
 export function computeSlotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
   const filling = listFillingTasks(facts.service, tasks)
   const running = filling.find((task) => isSeenRunning(task, facts.nodeOf))
-  const task = running ?? newestTask(filling)
+  const task = running ?? findNewestTask(filling)
   if (task === undefined) return undefined
   const isOutdated = mustBeReplaced(task, facts)
   if (task.requested?.retry === true) {
@@ -152,7 +152,7 @@ function findBlockedReason(
   const waiting = successors.find(isActiveTask)
   // A present error says more than an earlier failure, which says more than "is preparing".
   if (waiting?.status.err) return explainWaiting(waiting, facts)
-  const failed = newestTask(successors.filter(hasFailed))
+  const failed = findNewestTask(successors.filter(hasFailed))
   if (failed !== undefined) return endText(failed, facts)
   return waiting === undefined ? undefined : explainWaiting(waiting, facts)
 }
@@ -169,7 +169,7 @@ export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean 
 function findLastFailure(tasks: readonly Task[], task: Task): Task | undefined {
   let ended: Task | undefined
   if (endedByItself(task)) ended = task
-  else if (task.restart !== undefined) ended = newestTask(tasks.filter((other) => !isDesired(other)))
+  else if (task.restart !== undefined) ended = findNewestTask(tasks.filter((other) => !isDesired(other)))
   if (ended === undefined || ended.specVersion !== task.specVersion) return undefined
 
   const hasExitedEarly = hasCompleted(ended) && (task.restart?.quickFailures ?? 0) > 0
@@ -205,7 +205,7 @@ export function explainWaiting(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>
 /** Describes how a task ended, such as `web.1 exited with code 1 on node-2`. */
 export function endText(ended: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const name = ended.slot === 0 ? ended.serviceAnnotations.name : getSlotName(ended)
-  return `${name} ${howItEnded(ended, nodeOf(ended.nodeId))}`
+  return `${name} ${describeTaskEnd(ended, nodeOf(ended.nodeId))}`
 }
 
 const jobHint = 'make it a job if it is meant to end'

@@ -11,7 +11,7 @@ import {
   isRunning,
   isServing,
   mustListen,
-  newestTask,
+  findNewestTask,
   servesAsDesired,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -71,7 +71,7 @@ function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): Re
   const slot = computeSlotState(tasks, facts)
   if (slot === undefined) return undefined
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
-  const task = newestTask(tasks.filter(isDesired))
+  const task = findNewestTask(tasks.filter(isDesired))
 
   const hasOnlyOldRelease = slot.isOutdated && task?.specVersion !== service.specVersion
   if (hasOnlyOldRelease) return isLeftBehind(service, tasks) ? 'failed' : 'pending'
@@ -122,7 +122,7 @@ export function extraWatchMs(service: Service, task: Task): number {
 export function hasSlotFailed(tasks: readonly Task[], facts: SlotFacts): boolean {
   const state = computeSlotState(tasks, facts)?.state
   if (state !== 'failing' && state !== 'exited') return false
-  const task = newestTask(tasks.filter(isDesired))
+  const task = findNewestTask(tasks.filter(isDesired))
   return task === undefined || countFailures(task) >= maxFailures
 }
 

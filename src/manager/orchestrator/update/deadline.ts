@@ -1,7 +1,7 @@
 import { getRelease } from '../../../model/services/releases.js'
 import { describeImageWait } from '../../policy/local-images.js'
 import { readLabel } from '../../../model/labels/index.js'
-import { newestTask } from '../../../model/tasks/task-predicates.js'
+import { findNewestTask } from '../../../model/tasks/task-predicates.js'
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { Tx } from '../../../store/transaction.js'
 import { updateRules } from '../spec.js'
@@ -23,7 +23,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   const slot = rollout.stalledSlot
   if (slot === undefined) return Infinity
   const newTasks = tx.tasks.by('slot', slot.key).filter((task) => getRelease(service, task) === service)
-  const task = newestTask(newTasks)
+  const task = findNewestTask(newTasks)
   if (task === undefined) return Infinity
   if (tx.clusterMs < slot.sinceMs + deadlineMs) return slot.sinceMs + deadlineMs
 

@@ -4,12 +4,12 @@ import type { GoodRelease, Release, Service, Task } from '../../../model/objects
 import {
   getFallbackRelease,
   isUnproven,
-  liveReleases,
+  listLiveReleases,
   getRelease,
   runsNoTasks,
 } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
-import { dataTargets } from '../../../model/volumes/service-data.js'
+import { listDataTargets } from '../../../model/volumes/service-data.js'
 import { neverStarted } from '../../../model/tasks/task-failure.js'
 import {
   isActiveTask,
@@ -91,14 +91,14 @@ function findNewestOnData(service: Service, tasks: readonly Task[]): Release | u
   for (const task of tasks) {
     if (isUnproven(service, task) && mayHaveWrittenData(service, task)) versions.add(task.specVersion)
   }
-  return liveReleases(service).find(({ specVersion }) => versions.has(specVersion))
+  return listLiveReleases(service).find(({ specVersion }) => versions.has(specVersion))
 }
 
 function mayHaveWrittenData(service: Service, task: Task): boolean {
   const hasCrashed = task.status.state === TaskState.Failed && task.status.failure !== 'start'
   if (!mayHaveStarted(task) && !hasCrashed) return false
   if (task.data?.expected !== undefined || task.assignment?.volumes !== undefined) return true
-  return dataTargets(getRelease(service, task).spec).length > 0
+  return listDataTargets(getRelease(service, task).spec).length > 0
 }
 
 /**
@@ -131,7 +131,7 @@ export function findSlotReleases(
   neededVersions.delete(good?.specVersion)
   neededVersions.delete(nextVersion)
 
-  const releases = liveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
+  const releases = listLiveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
   return releases.length === 0 ? undefined : releases.map(toStoredRelease)
 }
 

@@ -1,14 +1,14 @@
 // An automatic rollback undoes a release, but not the edits that a user has made to the service since. Pure.
 import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../../env/own.js'
-import { publishedText } from '../../../model/networks/host-ports.js'
+import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import type { Route } from '../../../model/labels/http.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { getMountTarget } from '../../../model/volumes/local-volumes.js'
 import { parseNetworkLabels, publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
-import { canonical, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
+import { canonicalize, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
 import { listDeployments, normalizeSpec } from '../../policy/deployments.js'
@@ -68,7 +68,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
     )
   const getContainerSpec = (spec: Spec) => spec.TaskTemplate?.ContainerSpec
   const Constraints = editConstraints(edit)
-  const result = canonical(ServiceSpecSchema, {
+  const result = canonicalize(ServiceSpecSchema, {
     ...target,
     Labels: editLabels(edit),
     ...(target.EndpointSpec && {
@@ -76,7 +76,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
         ...target.EndpointSpec,
         Ports: edited(
           (spec) => spec.EndpointSpec?.Ports,
-          (port) => (port.PublishedPort ? publishedText(port) : port.TargetPort),
+          (port) => (port.PublishedPort ? formatPublishedPort(port) : port.TargetPort),
         ),
       },
     }),
@@ -110,7 +110,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
       },
     },
   })
-  return isDeepStrictEqual(result, canonical(ServiceSpecSchema, target))
+  return isDeepStrictEqual(result, canonicalize(ServiceSpecSchema, target))
     ? target
     : { ...result, Name: target.Name }
 }

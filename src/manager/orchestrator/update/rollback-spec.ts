@@ -3,14 +3,14 @@
 import { confinedLabel } from '../../../model/access/access.js'
 import { foreignService } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
-import { commonSubnets } from '../../../model/networks/ip.js'
+import { listCommonSubnets } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { secretName, subnets, type Route } from '../../../model/labels/http.js'
 import type { Service } from '../../../model/objects.js'
 import {
   hasRoute,
   matchesHost,
-  publishedRoute,
+  findPublishedRoute,
   parseRoutes,
   listAccessRules,
   type AccessRule,
@@ -41,7 +41,7 @@ function findCommonValue(view: View, rule: AccessRule, current: ServiceSpec, ear
 function findCommonAddresses(now: string, then: string): string | undefined {
   const earlier = subnets.parse(then) ?? []
   const current = subnets.parse(now) ?? []
-  const common = commonSubnets(earlier, current)
+  const common = listCommonSubnets(earlier, current)
   if (common === earlier) return then
   if (common === current) return now
   return subnets.parse(common.join())?.join()
@@ -116,7 +116,7 @@ export function findProtectionObstacle(
   }
 
   // A published port bypasses the proxy, which enforces the rules.
-  const published = publishedRoute(earlier)
+  const published = findPublishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
   if (!isProtected(earlier)) {
     const routes = parseRoutes(current.Labels)

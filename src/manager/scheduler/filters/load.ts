@@ -1,4 +1,4 @@
-import { byteText, cpuText } from '../../../model/text/units.js'
+import { formatBytes, formatCpus } from '../../../model/text/units.js'
 import { genericCount } from '../../policy/generic-resources.js'
 import { genericUse, type NodeInfo } from '../node-info.js'
 import type { AffinityTarget, Requirements } from '../requirements.js'
@@ -18,11 +18,13 @@ export const resources: Filter = {
   explain: (state, { nanoCpus, memoryBytes, generics }) => {
     const texts: string[] = []
     if (nanoCpus > state.freeNanoCpus) {
-      const [needs, free, total] = [nanoCpus, state.freeNanoCpus, state.nanoCpus.total].map(cpuText)
+      const [needs, free, total] = [nanoCpus, state.freeNanoCpus, state.nanoCpus.total].map(formatCpus)
       texts.push(`needs ${needs} CPUs, has ${free} free of ${total}`)
     }
     if (memoryBytes > state.freeMemoryBytes) {
-      const [needs, free, total] = [memoryBytes, state.freeMemoryBytes, state.memoryBytes.total].map(byteText)
+      const [needs, free, total] = [memoryBytes, state.freeMemoryBytes, state.memoryBytes.total].map(
+        formatBytes,
+      )
       texts.push(`needs ${needs} of memory, has ${free} free of ${total}`)
     }
     for (const { kind, total, free } of genericUse(state)) {

@@ -1,7 +1,7 @@
 import { wireGuardRemedy } from '../../../model/networks/encryption.js'
 import { nodeHasFeature, nodeVersion } from '../../../model/cluster/cluster-version.js'
 import { constrainedValue, matchesConstraint, nodeMatches } from '../../../model/placement/constraint.js'
-import { pressureText } from '../../../model/nodes/disk.js'
+import { formatPressure } from '../../../model/nodes/disk.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node } from '../../../model/objects.js'
 import type { Constraint } from '../../../model/placement/parse-constraint.js'
@@ -46,7 +46,7 @@ export const disk: Filter = {
     node.diskPressure === undefined || allowedFullNodes.includes(node.id),
   key: ({ allowedFullNodes }) => allowedFullNodes,
   summary: (nodes) => `disk almost full on ${nodes}`,
-  explain: ({ node }) => (node.diskPressure === undefined ? [] : [pressureText(node.diskPressure)]),
+  explain: ({ node }) => (node.diskPressure === undefined ? [] : [formatPressure(node.diskPressure)]),
 }
 
 /** Rejects nodes that are too old for the task, because their skepd would ignore the features that it does not know. */

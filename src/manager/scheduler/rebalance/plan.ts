@@ -1,6 +1,6 @@
 import { groupBy } from '../../../env/group-by.js'
 import { addTo } from '../../../env/maps.js'
-import { counted } from '../../../model/text/units.js'
+import { formatCount } from '../../../model/text/units.js'
 import { getHostname, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
@@ -147,7 +147,7 @@ function spreadGain(level: number, from: Place, to: Place): Gain {
   return {
     level,
     amount: from.count - to.count,
-    reason: `${from.name} runs ${counted(from.count, 'task')} of the service, ${to.name} runs ${to.count}`,
+    reason: `${from.name} runs ${formatCount(from.count, 'task')} of the service, ${to.name} runs ${to.count}`,
   }
 }
 
@@ -219,7 +219,7 @@ class ServiceView {
       return {
         level,
         amount: a - b,
-        reason: `${getHostname(from.node)} runs ${counted(a, 'task')}, ${getHostname(to.node)} runs ${b}`,
+        reason: `${getHostname(from.node)} runs ${formatCount(a, 'task')}, ${getHostname(to.node)} runs ${b}`,
       }
     }
     const [a, b] = [from.reservedFraction, to.reservedFraction]

@@ -6,7 +6,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import {
   isFull,
   findWorstPressure,
-  pressureText,
+  formatPressure,
   usedPercent,
   type DiskPressure,
   type MeasuredDisk,
@@ -161,7 +161,7 @@ export class DiskMonitor {
     if (isDeepStrictEqual(pressure, this.#pressure)) return
     this.#pressure = pressure
     if (pressure === undefined) this.#env.log.info({}, 'the disks of this node have room again')
-    else this.#env.log.warn({}, pressureText(pressure))
+    else this.#env.log.warn({}, formatPressure(pressure))
     this.#host.onPressure()
   }
 

@@ -8,7 +8,7 @@ import type {
   PublishOptions,
   ServiceNetworkOptions,
 } from '../../../model/networks/data-path.js'
-import { portText } from '../../../model/networks/host-ports.js'
+import { formatPort } from '../../../model/networks/host-ports.js'
 import { parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { byId, selectTargets, type Peers } from './balancing.js'
@@ -66,10 +66,10 @@ export const claimKey = ({ protocol, port, at, limits = [] }: ClaimedPort): stri
 /** Whether a port of the routing mesh is in both lists, but at different addresses. */
 export function haveMoved(before: readonly HostPortClaim[], now: readonly HostPortClaim[]): boolean {
   const known = new Map(
-    before.filter(({ isHostMode }) => !isHostMode).map((claim) => [portText(claim), claim]),
+    before.filter(({ isHostMode }) => !isHostMode).map((claim) => [formatPort(claim), claim]),
   )
   return now.some((claim) => {
-    const old = known.get(portText(claim))
+    const old = known.get(formatPort(claim))
     if (old === undefined || old === claim || claim.isHostMode) return false
     return claimKey(old) !== claimKey(claim) || old.isIpv4Only !== claim.isIpv4Only
   })

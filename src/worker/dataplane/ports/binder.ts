@@ -6,7 +6,7 @@ import { sleep, type Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { NodeCondition } from '../../../model/nodes/node-condition.js'
-import { portText } from '../../../model/networks/host-ports.js'
+import { formatPort } from '../../../model/networks/host-ports.js'
 import { isIpv6 } from '../addresses.js'
 import type { BootFile } from '../boot-file.js'
 import {
@@ -69,7 +69,7 @@ export class PortBinder {
   readonly #interfaces: () => Interfaces
   readonly #reservations = new Map<string, PortReservation>()
   readonly #calls = new SerialQueue()
-  /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portText`. */
+  /** The monotonic time until which each just-released port may still appear to be in use, keyed by `formatPort`. */
   readonly #releasedUntilMs = new Map<string, number>()
 
   constructor({ env, proxy, file, kept, interfaces = networkInterfaces }: PortBinderOptions) {
@@ -106,7 +106,7 @@ export class PortBinder {
       if (desired.has(key)) continue
       for (const socket of sockets.values()) socket.close()
       if (sockets.size > 0)
-        this.#releasedUntilMs.set(portText(claim), this.#env.monotonicMs() + release.waitMs)
+        this.#releasedUntilMs.set(formatPort(claim), this.#env.monotonicMs() + release.waitMs)
       this.#reservations.delete(key)
     }
     // List the interfaces at most once, because listing takes many milliseconds with hundreds of containers.
@@ -172,7 +172,7 @@ export class PortBinder {
   /** One entry for each port that could not be reserved on some or all of this node's addresses. */
   get conditions(): readonly NodeCondition[] {
     return [...this.#reservations.values()].flatMap(({ claim, held, takenByOthers, problems }) => {
-      const port = portText(claim)
+      const port = formatPort(claim)
       if (takenByOthers.length > 0)
         return {
           port,
@@ -258,7 +258,7 @@ export class PortBinder {
       sockets.set(address, await reserve(this.#env, { protocol, address, port: claim.port }))
       return undefined
     } catch (error) {
-      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portText(claim)) ?? -Infinity))
+      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(formatPort(claim)) ?? -Infinity))
         return bindProblem(error)
       await sleep(this.#env, release.pauseMs)
       return this.#open(reservation, address)

@@ -1,6 +1,6 @@
 import { systemFiles } from '../../../env/system-files.js'
 import { groupBy } from '../../../env/group-by.js'
-import { portText, type TakenPort, type WantedPort } from '../../../model/networks/host-ports.js'
+import { formatPort, type TakenPort, type WantedPort } from '../../../model/networks/host-ports.js'
 import { addressesOverlap } from '../addresses.js'
 import type { CommandRunner } from '../apply/command-runner.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'
@@ -59,11 +59,11 @@ export function listenersInTheWay(
   listeners: readonly TakenPort[],
   interfaces: Interfaces,
 ): readonly TakenPort[] {
-  const byPort = groupBy(listeners, portText)
+  const byPort = groupBy(listeners, formatPort)
   return wanted.flatMap((port) => {
     const isInTheWay = ({ address }: TakenPort) =>
       port.at.length === 0 ||
       localAddresses(interfaces, port.at).some((own) => addressesOverlap(own, address))
-    return byPort.get(portText(port))?.find(isInTheWay) ?? []
+    return byPort.get(formatPort(port))?.find(isInTheWay) ?? []
   })
 }

@@ -1,7 +1,7 @@
 import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type Files } from '../../../env/io.js'
-import { portKeptMinutes, portText, type TakenPort } from '../../../model/networks/host-ports.js'
+import { portKeptMinutes, formatPort, type TakenPort } from '../../../model/networks/host-ports.js'
 import { Shape } from '../../../model/validation/shape.js'
 import { addressesOverlap } from '../addresses.js'
 import type { HostPortClaim } from '../plan/published.js'
@@ -39,7 +39,7 @@ const keptShape = new Shape(
  */
 export class KeptPorts {
   readonly #options: KeptPortsOptions
-  /** By `portText`. */
+  /** By `formatPort`. */
   readonly #kept: Map<string, Kept>
   /** When a kept port was first found free, in monotonic time. */
   readonly #freeSinceMs = new WeakMap<Kept, number>()
@@ -64,7 +64,7 @@ export class KeptPorts {
    */
   async update(refused: readonly HostPortClaim[]): Promise<void> {
     const { env, listeners, files, path } = this.#options
-    const ports = new Set(refused.map(portText))
+    const ports = new Set(refused.map(formatPort))
     for (const port of this.#kept.keys()) if (!ports.has(port)) this.#kept.delete(port)
     const nowMs = env.monotonicMs()
     if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#findRecord(claim) === undefined)) {
@@ -79,8 +79,8 @@ export class KeptPorts {
   }
 
   #note(claim: HostPortClaim, owners: readonly TakenPort[], nowMs: number): void {
-    const port = portText(claim)
-    const addresses = owners.filter((listener) => portText(listener) === port).map(({ address }) => address)
+    const port = formatPort(claim)
+    const addresses = owners.filter((listener) => formatPort(listener) === port).map(({ address }) => address)
     const known = this.#findRecord(claim)
     if (known !== undefined && addresses.length === 0) {
       const sinceMs = this.#freeSinceMs.get(known) ?? nowMs
@@ -91,7 +91,7 @@ export class KeptPorts {
   }
 
   #findRecord(claim: HostPortClaim): Kept | undefined {
-    const kept = this.#kept.get(portText(claim))
+    const kept = this.#kept.get(formatPort(claim))
     return !claim.isHostMode && kept?.forcedUpdates === (claim.forcedUpdates ?? 0) ? kept : undefined
   }
 }

@@ -1,4 +1,4 @@
-import { portText } from '../../../model/networks/host-ports.js'
+import { formatPort } from '../../../model/networks/host-ports.js'
 import { CommandError, type CommandRunner } from '../../dataplane/apply/command-runner.js'
 import type { MappedPort } from '../../dataplane/interface.js'
 import { containsPort, parsePortMatch } from '../../dataplane/plan/user-rules.js'
@@ -27,7 +27,7 @@ export async function findMissedRules(runner: CommandRunner, ports: readonly Map
     const own = rules.filter((rule) => (rule.protocol ?? protocol) === protocol)
     const missed = own.find(({ closes, ranges }) => closes && ranges.includes(String(targetPort)))
     const isNamed = own.some(({ ranges }) => ranges.some((range) => containsPort(range, port)))
-    return missed && !isNamed ? { rule: missed.text, port: portText({ protocol, port }) } : []
+    return missed && !isNamed ? { rule: missed.text, port: formatPort({ protocol, port }) } : []
   })
 }
 

@@ -2,7 +2,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { mountsShape } from '../../../client/responses.js'
-import { bypassText } from '../../../model/services/discovery.js'
+import { formatBypass } from '../../../model/services/discovery.js'
 import { dockerSocket } from '../../../model/services/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
@@ -132,7 +132,7 @@ export class SocketMounts {
     const sources = await leadingTo(sockets, paths.binds)
     const others = [...paths.binds.filter((path) => !sources.includes(path)), ...paths.volumes]
     const bypass = await findBypass(others, [...sockets, this.#dataRoot])
-    if (bypass !== undefined) throw new SwarmError('PermissionDenied', bypassText(`the mount of ${bypass}`))
+    if (bypass !== undefined) throw new SwarmError('PermissionDenied', formatBypass(`the mount of ${bypass}`))
     return this.#withRelays(engine, body, sources, taskId)
   }
 

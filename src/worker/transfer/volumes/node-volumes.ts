@@ -8,7 +8,7 @@ import { sleep, type Env } from '../../../env/env.js'
 import { isBelow, isPlainVolume } from '../../../model/volumes/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, inline } from '../../../model/text/shell.js'
-import { byteText } from '../../../model/text/units.js'
+import { formatBytes } from '../../../model/text/units.js'
 import { setAsideName } from '../../../model/volumes/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { toVolumeUsers } from './engine-volumes.js'
@@ -157,7 +157,7 @@ export class NodeVolumes {
     const [{ bytes, inodes }, freeSpace] = [args.size, this.#files.freeSpace(directory)]
     if (freeSpace.bytes < bytes)
       throw wrongState(
-        `the move needs ${byteText(bytes)}, but the disk has room for ${byteText(freeSpace.bytes)}`,
+        `the move needs ${formatBytes(bytes)}, but the disk has room for ${formatBytes(freeSpace.bytes)}`,
       )
     if (freeSpace.inodes < inodes)
       throw wrongState(

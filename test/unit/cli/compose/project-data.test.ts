@@ -6,7 +6,11 @@ import { placeBinds } from '../../../../src/compose/files/place.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
 import { withImage } from '../../../../src/deploy/choose-image.js'
 import { isWithin } from '../../../../src/model/volumes/local-volumes.js'
-import { mountLocation, writableMounts, type DataNode } from '../../../../src/model/volumes/service-data.js'
+import {
+  mountLocation,
+  listWritableMounts,
+  type DataNode,
+} from '../../../../src/model/volumes/service-data.js'
 import { projectOfText } from './stack-of.js'
 import { noteText } from '../../../../src/compose/service-note.js'
 
@@ -75,7 +79,7 @@ class World {
     this.leaveData = placed.leaveData
     this.#dataNodes = placed.dataNodes
     this.deployed = placed.services.map((spec) => {
-      const paths = writableMounts(spec).map(mountLocation)
+      const paths = listWritableMounts(spec).map(mountLocation)
       const dataNode = [...this.deployed, ...this.others].find(({ data }) =>
         data.some(({ source }) => source === paths[0]?.source),
       )

@@ -6,7 +6,7 @@ import { toStack, type Stack } from '../../../../src/compose/stack/stack.js'
 import { normaliseServiceSpec } from '../../../../src/manager/control/services/normalise.js'
 import { checkLabels } from '../../../../src/model/labels/index.js'
 import {
-  canonical,
+  canonicalize,
   ConfigSpecSchema,
   NetworkSpecSchema,
   SecretSpecSchema,
@@ -311,9 +311,9 @@ test('a service that must complete for others keeps its own restart policy', () 
 /** Leaves out the attachable bridges and container names of Compose, which `meaning.test.ts` covers. */
 function comparable({ networks, configs, secrets, services }: Omit<Stack, 'unused'>) {
   return {
-    networks: byName(networks.map((spec) => canonical(NetworkSpecSchema, { ...spec, Attachable: false }))),
-    configs: byName(configs.map((spec) => canonical(ConfigSpecSchema, spec))),
-    secrets: byName(secrets.map((spec) => canonical(SecretSpecSchema, spec))),
+    networks: byName(networks.map((spec) => canonicalize(NetworkSpecSchema, { ...spec, Attachable: false }))),
+    configs: byName(configs.map((spec) => canonicalize(ConfigSpecSchema, spec))),
+    secrets: byName(secrets.map((spec) => canonicalize(SecretSpecSchema, spec))),
     services: byName(
       services.map((spec) =>
         normaliseServiceSpec(withoutIds({ ...spec, Labels: { ...spec.Labels, 'skep.container-name': '' } })),

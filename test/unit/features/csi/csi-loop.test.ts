@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { createCsiLoop } from '../../../../src/features/csi/manager/csi-loop.js'
 import { buildVolumeAssignment } from '../../../../src/manager/dispatcher/assignment-set.js'
-import { reclaimed, released } from '../../../../src/model/volumes/cluster-volumes.js'
+import { markReclaimed, markReleased } from '../../../../src/model/volumes/cluster-volumes.js'
 import type { Volume, VolumePublishStatus } from '../../../../src/model/objects.js'
 import type { Patch } from '../../../../src/store/action.js'
 import { markVolumesUnconfirmed } from '../../../../src/manager/policy/cluster-volumes.js'
@@ -111,7 +111,7 @@ test('an unmount does not count if a task has used the volume since', async (t) 
   const status = on('a', 'pending-node-unpublish')
   await change({ publishStatus: [status] })
   await until(() => plugin.calls.includes('NodeUnstageVolume'))
-  await change({ publishStatus: [released(reclaimed(status))] })
+  await change({ publishStatus: [markReleased(markReclaimed(status))] })
   finishUnmount()
   await until(() => states() === '')
   assert.equal(plugin.calls.filter((name) => name === 'NodeUnpublishVolume').length, 2)

@@ -8,7 +8,7 @@ import { listSiteStates } from '../../../../src/features/https/manager/problems.
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
-import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../../src/model/cluster/cluster-of.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { formatTime } from '../../../../src/model/text/time.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -24,7 +24,7 @@ const host = 'shop.test'
 async function leader(t: TestContext, lifetimeMs = 90 * day) {
   const f = new Fixture({ parts: [httpsOnManager] })
   const { env, store } = f
-  const acme = new FakeAcme(env, lifetimeMs, () => thumbprintOf(existingCluster(store.view).acmeKeyPem ?? ''))
+  const acme = new FakeAcme(env, lifetimeMs, () => thumbprintOf(requireCluster(store.view).acmeKeyPem ?? ''))
   await f.addCluster()
   const proxy = await f.addService(aSpec({ Name: 'proxy', Labels: { 'skep.http.proxy': 'true' } }))
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }
@@ -54,7 +54,7 @@ async function leader(t: TestContext, lifetimeMs = 90 * day) {
       ),
     warnings: () => findProblems(facts()).warnings.map(({ text }) => text),
     setLabels: (Labels: Record<string, string>) =>
-      f.write((tx) => tx.update('clusters', 'clusterid', { spec: { ...existingCluster(tx).spec, Labels } })),
+      f.write((tx) => tx.update('clusters', 'clusterid', { spec: { ...requireCluster(tx).spec, Labels } })),
   }
 }
 
@@ -204,7 +204,7 @@ test('a service that is removed during its order finds the certificate when it r
 
 test('an order from an old backup, which the authority has forgotten, is replaced', async (t) => {
   const { f, run, state } = await leader(t)
-  const { directory } = getAcmeSettings(existingCluster(f.store.view))
+  const { directory } = getAcmeSettings(requireCluster(f.store.view))
   const order = { directory, url: 'https://ca.test/order/7', keyPem: newImportedRoot().keyPem }
   await f.write((tx) => tx.create('certificates', { id: host, order }))
   await run(3 * minute)

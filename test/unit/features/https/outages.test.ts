@@ -5,7 +5,7 @@ import { createOutageLoop } from '../../../../src/features/https/manager/outage-
 import { findOutageProblems, listSiteStates } from '../../../../src/features/https/manager/problems.js'
 import { createSiteCheck } from '../../../../src/features/https/manager/site-check.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../../src/model/cluster/cluster-of.js'
 import type { Deployment } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
@@ -80,7 +80,7 @@ async function aSite(t: TestContext, status = 200) {
     acknowledge: async () => {
       const { id, services } = problem() ?? assert.fail()
       await store.update((tx) =>
-        tx.update('clusters', existingCluster(tx).id, { acknowledgements: [{ id, services, atMs: 0 }] }),
+        tx.update('clusters', requireCluster(tx).id, { acknowledgements: [{ id, services, atMs: 0 }] }),
       )
       return id
     },

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { notifyRoute } from '../../../../src/features/notifications/routes.js'
-import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
+import { requireCluster } from '../../../../src/model/cluster/cluster-of.js'
 import { aCluster, newObject } from '../../../lib/fakes/builders.js'
 import { newImportedRoot } from '../../../lib/fakes/certificates.js'
 import { ci, root, userApp } from '../../routes/user-app.js'
@@ -13,7 +13,7 @@ test('only an administrator sets and tests the receiver, and no record has its U
   )
   const rootCa = { ...newImportedRoot(), lastForcedRotation: 0 }
   await store.update((tx) => tx.create('clusters', newObject(aCluster({ rootCa }))))
-  const { version } = existingCluster(store.view)
+  const { version } = requireCluster(store.view)
   const statuses = []
   for (const caller of [ci, root]) {
     callers.caller = caller

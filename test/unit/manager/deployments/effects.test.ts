@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Preview } from '../../../../src/manager/control/interface.js'
-import { effectSentences } from '../../../../src/model/stacks/effects.js'
+import { listEffectSentences } from '../../../../src/model/stacks/effects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { servesAsDesired } from '../../../../src/model/tasks/task-predicates.js'
 import { slotKey } from '../../../../src/store/index-keys.js'
@@ -18,7 +18,7 @@ const volume = (Source: string) => ({
   TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source, Target: '/d' }] } },
 })
 const dryRun = { dryRun: true }
-const texts = ({ effects = [] }: Preview) => effects.map((one) => effectSentences(one).join(' '))
+const texts = ({ effects = [] }: Preview) => effects.map((one) => listEffectSentences(one).join(' '))
 
 /** Previews a change of the only service, carries it out with the real loops, and compares the two. */
 async function mustComeTrue({ h }: Stack, what: string, change: (isDryRun: boolean) => Promise<Preview>) {

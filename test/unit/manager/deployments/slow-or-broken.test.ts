@@ -6,7 +6,7 @@ import { computeServiceState } from '../../../../src/manager/orchestrator/index.
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { Task, TaskStatus } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { isLive, newestTask } from '../../../../src/model/tasks/task-predicates.js'
+import { isLive, findNewestTask } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aNode } from '../../../lib/fakes/builders.js'
 import { ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
@@ -31,7 +31,7 @@ async function openShop(t: TestContext, behaviours: Readonly<Record<string, Beha
   const { h } = shop
   const tasksOf = (image: string) =>
     h.store.view.tasks.list().filter(({ spec }) => spec.ContainerSpec?.Image === image)
-  const newest = (image: string) => newestTask(tasksOf(image)) ?? assert.fail(image)
+  const newest = (image: string) => findNewestTask(tasksOf(image)) ?? assert.fail(image)
   const begin = (services: readonly ServiceSpec[], dependencies: readonly Dependency[] = []) =>
     shop.begin(services, dependencies, [], { rollsBack: true })
   return {

@@ -13,7 +13,7 @@ import {
   hasFailed,
   isDead,
   isRunning,
-  newestTask,
+  findNewestTask,
 } from '../../../../src/model/tasks/task-predicates.js'
 import type { Behaviour } from '../../../sim/orchestrator/harness.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
@@ -44,7 +44,7 @@ const programs = Object.fromEntries(
 )
 
 const tasksOf = ({ h, named }: Stack, name: string) => h.store.view.tasks.by('service', named(name).id)
-const newest = (shop: Stack, name: string) => newestTask(tasksOf(shop, name)) ?? assert.fail(name)
+const newest = (shop: Stack, name: string) => findNewestTask(tasksOf(shop, name)) ?? assert.fail(name)
 const startedAtMs = ({ status }: Task) => status.container?.startedAtMs ?? assert.fail('it has not started')
 
 /** Asserts that `atMs` follows `causeMs` after no more than a few commits, and one pause of a busy loop. */

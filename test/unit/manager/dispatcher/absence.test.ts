@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { awaySinceMs, type StopScope } from '../../../../src/model/nodes/node-absence.js'
+import { getAwaySinceMs, type StopScope } from '../../../../src/model/nodes/node-absence.js'
 import { CloseCode } from '../../../../src/wire/index.js'
 import { Fixture } from './fixture.js'
 
@@ -138,7 +138,7 @@ test('a daemon that returns is READY, and its host is no longer probed', async (
 test('a node that goes down has been away since it disconnected', async (t) => {
   const { cluster, stop, isDownAfter } = await start(t, true)
   await stop('daemon')
-  const sinceMs = awaySinceMs(cluster.node()) ?? assert.fail()
+  const sinceMs = getAwaySinceMs(cluster.node()) ?? assert.fail()
   await isDownAfter(120_000)
-  assert.equal(awaySinceMs(cluster.node()), sinceMs)
+  assert.equal(getAwaySinceMs(cluster.node()), sinceMs)
 })

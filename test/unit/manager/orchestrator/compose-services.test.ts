@@ -6,7 +6,7 @@ import { createOverlapLoop, type AskNode } from '../../../../src/manager/orchest
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { isRunning, newestTask } from '../../../../src/model/tasks/task-predicates.js'
+import { isRunning, findNewestTask } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 
@@ -166,7 +166,7 @@ test('a release that exits with 0 beside a server fails the update, and the serv
   const before = s.h.running(id)
   await s.h.updateService(id, withImage('app:ends'))
   await s.h.run(7000)
-  await s.h.report(newestTask(s.h.tasks(id))?.id ?? '', TaskState.Complete)
+  await s.h.report(findNewestTask(s.h.tasks(id))?.id ?? '', TaskState.Complete)
   await s.h.run(60_000)
   assert.deepEqual([s.state(id), s.h.running(id), s.h.tasks(id).length], ['paused', before, 2])
 })

@@ -4,7 +4,7 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Failures } from '../../../../src/manager/scheduler/failures.js'
 import { claimGenerics, buildPool, remainingPool } from '../../../../src/manager/policy/generic-resources.js'
 import { Heap } from '../../../../src/manager/scheduler/heap.js'
-import { byteText, cpuText } from '../../../../src/model/text/units.js'
+import { formatBytes, formatCpus } from '../../../../src/model/text/units.js'
 import { sumReservations } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { seededRandom } from '../../../lib/fakes/simulated-env.js'
@@ -74,9 +74,9 @@ test('named generic resources are claimed one by one, and freed when their task 
 })
 
 test('sizes are formatted in human-readable units', () => {
-  assert.deepEqual([1.5e9, 2e9, 1e6, 0].map(cpuText), ['1.5', '2', '0.001', '0'])
+  assert.deepEqual([1.5e9, 2e9, 1e6, 0].map(formatCpus), ['1.5', '2', '0.001', '0'])
   const bytes = [0, 1023, 1024, 1.25 * 2 ** 30, -(2 ** 20), 2 ** 65]
-  assert.deepEqual(bytes.map(byteText), ['0 B', '1023 B', '1 KiB', '1.3 GiB', '-1 MiB', '32768 PiB'])
+  assert.deepEqual(bytes.map(formatBytes), ['0 B', '1023 B', '1 KiB', '1.3 GiB', '-1 MiB', '32768 PiB'])
 })
 
 test('tasks reserve what they ask for until they have ended', () => {

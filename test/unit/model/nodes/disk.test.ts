@@ -4,7 +4,7 @@ import {
   cleanAbovePercent,
   logLimitBytes,
   findWorstPressure,
-  pressureText,
+  formatPressure,
   requireFreeSpace,
   usableBytes,
   type DiskPressure,
@@ -40,7 +40,7 @@ test('pressure begins below its mark, and ends only at twice as much', () => {
 
 test('the fullest disk names the pressure', () => {
   const bytes = { ...disk(1, 100), path: '/a' }
-  const textOf = (...disks: (typeof bytes)[]) => pressureText(findWorstPressure(disks) ?? assert.fail())
+  const textOf = (...disks: (typeof bytes)[]) => formatPressure(findWorstPressure(disks) ?? assert.fail())
   assert.equal(textOf(bytes), 'the disk of /a is almost full: less than 4 GiB of 100 GiB are free')
   assert.equal(
     textOf(bytes, { ...disk(50, 100, 3), path: '/b' }),

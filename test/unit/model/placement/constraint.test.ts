@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import {
   nodeMatches,
   parseStoredConstraints,
-  requiredNodes,
+  listRequiredNodes,
   type ConstrainedNode,
 } from '../../../../src/model/placement/constraint.js'
 import { parseConstraint } from '../../../../src/model/placement/parse-constraint.js'
@@ -102,7 +102,7 @@ test('malformed expressions are refused', () => {
 
 test('each spelling of a constraint requires the same node', () => {
   const required = (...Constraints: string[]) =>
-    requiredNodes({ TaskTemplate: { Placement: { Constraints } } })
+    listRequiredNodes({ TaskTemplate: { Placement: { Constraints } } })
   for (const text of ['node.hostname==one', ' Node.Hostname\t== ONE ', 'node.ID == one'])
     assert.deepEqual(required(text), ['one'], text)
   assert.deepEqual(required('node.hostname!=one', 'node.labels.node.id==one'), [])

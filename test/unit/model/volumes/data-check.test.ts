@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mismatchText, replacementId, type DataFacts } from '../../../../src/model/volumes/data-check.js'
+import { describeMismatch, replacementId, type DataFacts } from '../../../../src/model/volumes/data-check.js'
 import type { ExpectedData } from '../../../../src/model/objects.js'
 
 const day = 86_400_000
@@ -52,7 +52,7 @@ const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]
 
 for (const [name, [facts, expected, refusal]] of Object.entries(cases)) {
   test(`a task ${refusal ? 'does not start' : 'starts'} on ${name}`, () => {
-    const text = mismatchText({ type: 'volume', source: 'db' }, 'n1', facts, expected)
+    const text = describeMismatch({ type: 'volume', source: 'db' }, 'n1', facts, expected)
     if (refusal === undefined) assert.equal(text, undefined)
     else assert.match(text ?? '', refusal)
   })

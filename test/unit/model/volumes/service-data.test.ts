@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dataTargets } from '../../../../src/model/volumes/service-data.js'
+import { listDataTargets } from '../../../../src/model/volumes/service-data.js'
 
 test('named volumes are data, also on a server, and the labels decide otherwise', () => {
   const Mounts = [
@@ -15,7 +15,7 @@ test('named volumes are data, also on a server, and the labels decide otherwise'
     { Type: 'bind', Source: '/srv', Target: '/srv' },
     { Type: 'tmpfs', Target: '/tmp' },
   ]
-  const dataWith = (Labels = {}) => dataTargets({ Labels, TaskTemplate: { ContainerSpec: { Mounts } } })
+  const dataWith = (Labels = {}) => listDataTargets({ Labels, TaskTemplate: { ContainerSpec: { Mounts } } })
   assert.deepEqual(dataWith(), ['/db/', '/nfs'])
   assert.deepEqual(dataWith({ 'skep.data': '/srv', 'skep.scratch': '/db,/nfs' }), ['/srv'])
 })
