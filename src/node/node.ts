@@ -41,7 +41,7 @@ import {
   joinTimeoutText,
   leaveRefusal,
   lockedText,
-  noManagerText,
+  explainNoManager,
 } from './membership/refusals.js'
 import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from './roles/index.js'
 import { restartBackoff } from './roles/manager.js'
@@ -610,7 +610,7 @@ export class Node {
     if (keys === undefined) throw new SwarmError('Unavailable', lockedText)
     const { role } = certificateIdentity(keys.certificate)
     const hasData = membership === undefined || (this.localManager()?.view.clusters.size ?? 0) > 0
-    if (role !== 'manager' || !hasData) throw new SwarmError('Unavailable', noManagerText('active', role))
+    if (role !== 'manager' || !hasData) throw new SwarmError('Unavailable', explainNoManager('active', role))
     return keys
   }
 
@@ -627,7 +627,7 @@ export class Node {
 
   #noManager(options?: ErrorOptions): SwarmError {
     const text =
-      this.#roles?.manager.pauseReason || noManagerText(this.#state, this.membership?.identity.role)
+      this.#roles?.manager.pauseReason || explainNoManager(this.#state, this.membership?.identity.role)
     return new SwarmError('Unavailable', text, options)
   }
 }

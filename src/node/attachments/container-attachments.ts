@@ -10,7 +10,7 @@ import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { SwarmError } from '../../model/errors.js'
 import { buildLabel, buildNetwork } from './build-network.js'
-import { buildDockerBody, networkRefs, splitEndpoints } from './create-body.js'
+import { buildDockerBody, listNetworkRefs, splitEndpoints } from './create-body.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import {
   parseContainerEvent,
@@ -94,7 +94,7 @@ export class ContainerAttachments {
    *   `buildPodmanBody`.
    */
   async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
-    const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
+    const endpoints = splitEndpoints(body, await this.#find(listNetworkRefs(body)))
     if (endpoints.requests.length === 0) return undefined
     if (!this.#isPodman) return create(buildDockerBody(body, endpoints))
     // Podman refuses a container whose networks or namespace do not exist.

@@ -4,7 +4,7 @@ import type { CreateBody, EndpointSettings } from '../../worker/engine/types.js'
 import { chosenSettings, localEndpoint, type EndpointRequest } from './requests.js'
 
 /** Returns the network names or IDs in a container create request, as the user wrote them. */
-export const networkRefs = ({ HostConfig, NetworkingConfig }: CreateBody): readonly string[] => [
+export const listNetworkRefs = ({ HostConfig, NetworkingConfig }: CreateBody): readonly string[] => [
   ...new Set([HostConfig?.NetworkMode ?? '', ...Object.keys(NetworkingConfig?.EndpointsConfig ?? {})]),
 ]
 

@@ -125,7 +125,7 @@ export function covers(attachment: AssignedTask, { network, endpoint }: NetworkM
 }
 
 /** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
-export function dnsNames(
+export function listDnsNames(
   { Id, Name = '', Config }: ContainerInspect,
   { settings }: NetworkMembership,
 ): string[] {

@@ -11,7 +11,7 @@ import {
   listRequestedAddresses,
   listAssignedAddresses,
   covers,
-  dnsNames,
+  listDnsNames,
   listMemberships,
   getNamespaceRequest,
   getNetworkName,
@@ -64,7 +64,7 @@ export class Reconciler {
     if (isActive || container === undefined || stopped === 'release') await this.#releaseExcept(desired)
     if (!isActive) return false
     for (const [index, membership] of desired.entries()) {
-      const names = dnsNames(container, membership)
+      const names = listDnsNames(container, membership)
       const attachment = kept[index] ?? (await this.#reclaim(membership, names))
       if (attachment === undefined) return this.#restart(membership)
       // Compare only the first DNS name (the container's name), because only that can change, through `docker rename`.
@@ -102,7 +102,7 @@ export class Reconciler {
     const prepared = await this.prepare(
       network,
       listRequestedAddresses(settings),
-      dnsNames(container, membership),
+      listDnsNames(container, membership),
       container,
     )
     if (prepared === undefined) return false

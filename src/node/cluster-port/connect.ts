@@ -64,7 +64,7 @@ const hostTimeoutMs = 3000
  * @param addr `HOST:PORT`.
  * @returns the reason if it is not reachable. Never rejects.
  */
-export async function whyUnreachable(env: IoEnv, addr: string): Promise<string | undefined> {
+export async function explainWhyUnreachable(env: IoEnv, addr: string): Promise<string | undefined> {
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined || isIP(address.host) === 0) return 'it is no valid address'
   // The node has not chosen its port yet.

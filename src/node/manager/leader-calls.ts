@@ -13,7 +13,7 @@ import { CallClient, type Call, type Callee, type Origin } from '../../wire/rpc/
 import { defaultClusterPort, parseHostPort, type HostPort } from '../cluster-port/addresses.js'
 import { managerPeer } from '../cluster-port/connect.js'
 import { openSocket } from '../cluster-port/open-socket.js'
-import { noManagerText } from '../membership/refusals.js'
+import { explainNoManager } from '../membership/refusals.js'
 
 /** WebSocket path over which a follower relays agent sessions to the leader. */
 export const relayPath = '/relay'
@@ -53,7 +53,7 @@ export class LeaderCalls implements LeaderRelay {
       // If this node was just demoted, the leader may reject the call before we have heard of the demotion.
       const isDemoted = origin === undefined && hasReason(error, 'managers-only')
       if (!isDemoted) throw error
-      throw new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })
+      throw new SwarmError('Unavailable', explainNoManager('active', 'worker'), { cause: error })
     }
   }
 

@@ -38,7 +38,7 @@ interface ManagerCallOptions {
 type OnLeader = ManagerCallServer<Manager>['onLeader']
 
 /** Returns the handlers of the calls that managers serve. */
-export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
+export function listManagerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
   const { keys, identity, running, parts } = options
   const onLeader = leaderOnly(options)
   const started = () => {

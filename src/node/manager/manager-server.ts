@@ -12,13 +12,13 @@ import type { Store, View } from '../../store/store.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { probeHost } from '../../worker/dataplane/peers/host-probe.js'
-import { whyUnreachable } from '../cluster-port/connect.js'
+import { explainWhyUnreachable } from '../cluster-port/connect.js'
 import type { HostPort } from '../cluster-port/addresses.js'
 import { bind } from '../cluster-port/bind.js'
 import { ClusterServer } from '../cluster-port/cluster-server.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import { LeaderCalls } from './leader-calls.js'
-import { managerCalls } from './manager-calls.js'
+import { listManagerCalls } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
 import { Tunnels } from './tunnels.js'
@@ -105,7 +105,7 @@ export class ManagerServer {
     const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
       sockets: managerSockets(env, running),
       acceptTunnel: (socket, tunnelId, node) => tunnels.accept(socket, tunnelId, node),
-      calls: managerCalls(env, { keys, identity, leader, parts, running: () => running()?.manager }),
+      calls: listManagerCalls(env, { keys, identity, leader, parts, running: () => running()?.manager }),
       getRole: (node, certificate) => {
         const here = running()
         return here === undefined ? node.role : here.manager.getRole(node, certificate)
@@ -219,7 +219,7 @@ function newManager(
     credentials: () => keys.credentials,
     isOwnAgentAlive: isAgentAlive,
     mustAllowWrite,
-    whyUnreachable: (addr) => whyUnreachable(env, addr),
+    whyUnreachable: (addr) => explainWhyUnreachable(env, addr),
     getProbe: (nodeId) => createHostProbe(raftStore.store.view, nodeId),
   })
 }

@@ -21,7 +21,7 @@ export const joinTimeoutText =
  * Returns the error message for a manager-only request that reaches a node that is not a working manager.
  * @param role the role in the node's certificate. A joining node has none yet, and counts as a worker.
  */
-export function noManagerText(
+export function explainNoManager(
   state: 'inactive' | 'pending' | 'active' | 'error' | 'locked',
   role: NodeRole = 'worker',
 ): string {

@@ -13,7 +13,7 @@ import type { Files } from '../../../src/env/io.js'
 import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { errorText } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/node/node.js'
-import { noManagerText } from '../../../src/node/membership/refusals.js'
+import { explainNoManager } from '../../../src/node/membership/refusals.js'
 import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { eventually } from '../../lib/eventually.js'
 import { newLocalNode } from './fixture.js'
@@ -78,7 +78,7 @@ test(
       const spec = { Name: `config-${number}`, Data: 'YQ==' }
       await Promise.all([two.manager().catch(note), promoted.control.createConfig({ spec }).catch(note)])
     }
-    assert.ok(refusals.has(noManagerText('active', 'worker')))
+    assert.ok(refusals.has(explainNoManager('active', 'worker')))
     for (const text of refusals) assert.match(text, /^This node is not a swarm manager\. /)
   },
 )

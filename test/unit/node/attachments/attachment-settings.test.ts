@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { swarmNetworkNameLabel } from '../../../../src/worker/engine/swarm-networks.js'
-import { buildDockerBody, networkRefs, splitEndpoints } from '../../../../src/node/attachments/create-body.js'
+import {
+  buildDockerBody,
+  listNetworkRefs,
+  splitEndpoints,
+} from '../../../../src/node/attachments/create-body.js'
 import { getNamespaceRequest, resolveSwarmNetwork } from '../../../../src/node/attachments/memberships.js'
 import { namespaceTask, buildPodmanBody } from '../../../../src/node/attachments/podman.js'
 import {
@@ -66,7 +70,7 @@ test('a new container gets the names of its swarm networks, and keeps its other 
     HostConfig: { NetworkMode: 'net1', Init: true },
     NetworkingConfig: { EndpointsConfig: { db: { Aliases: ['x'] }, local: {} } },
   }
-  assert.deepEqual([networkRefs(body), networkRefs({})], [['net1', 'db', 'local'], ['']])
+  assert.deepEqual([listNetworkRefs(body), listNetworkRefs({})], [['net1', 'db', 'local'], ['']])
   const found = new Map([
     ['net1', { id: 'net1', name: 'web' }],
     ['db', { id: 'net2', name: 'db' }],

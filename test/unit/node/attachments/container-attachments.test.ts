@@ -15,7 +15,7 @@ import {
   listAssignedAddresses,
   parseContainerEvent,
   covers,
-  dnsNames,
+  listDnsNames,
   isStranded,
   mayBeMember,
   listMemberships,
@@ -420,8 +420,8 @@ test('an attachment covers an endpoint if it has its network and all of its addr
 
 test('DNS knows a container by its name, short ID and hostname', () => {
   const box = aBox({ Id: '0123456789abcdef', Config: { ...Config, Hostname: 'own' } })
-  assert.deepEqual(dnsNames(box, request), ['name', '0123456789ab', 'own'])
-  assert.deepEqual(dnsNames(aBox({ Name: 'a/b' }), request), ['a/b', 'box'])
+  assert.deepEqual(listDnsNames(box, request), ['name', '0123456789ab', 'own'])
+  assert.deepEqual(listDnsNames(aBox({ Name: 'a/b' }), request), ['a/b', 'box'])
 })
 
 test("a build's network has the IPv4 address first, and exists only for an overlay network", () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planInit } from '../../../../src/node/setup/init-request.js'
 import { planJoin } from '../../../../src/node/setup/join-request.js'
-import { leaveRefusal, noManagerText } from '../../../../src/node/membership/refusals.js'
+import { leaveRefusal, explainNoManager } from '../../../../src/node/membership/refusals.js'
 
 const ListenAddr = '0.0.0.0:2377'
 const card = (name: string, address: string) => ({
@@ -80,5 +80,5 @@ test('a manager that wants to leave learns whether the others keep their quorum'
   assert.match(text(1, 1), /leaves 0 managers out of 2/)
   assert.match(text(3, 1), /leaves 2 managers out of 4/)
   assert.match(text(3, 0), /as a manager. The only way/)
-  assert.match(noManagerText('pending', 'manager'), /Manager is being prepared/)
+  assert.match(explainNoManager('pending', 'manager'), /Manager is being prepared/)
 })
