@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { call, checked, type Api } from '../routes/call.js'
+import { call, checkShape, type Api } from '../routes/call.js'
 import { getMounts } from '../compose/files/binds.js'
 import { volumesShape } from '../client/responses.js'
 import { isPlainVolume } from '../model/volumes/local-volumes.js'
@@ -118,7 +118,7 @@ function listDeclarations(services: readonly ServiceSpec[], name: string): reado
 async function findCopies(api: Api, managerId: string, names: readonly string[]) {
   const { volumes } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true, names } })
   const response = await unlessEngineFails(api.json('GET', `/volumes?${filtersQuery({ name: names })}`))
-  const { Volumes } = checked(volumesShape, 'GET /volumes', response ?? {})
+  const { Volumes } = checkShape(volumesShape, 'GET /volumes', response ?? {})
 
   const copies: (VolumeCopy & { readonly name: string; readonly hostname: string })[] = []
   for (const volume of volumes) {

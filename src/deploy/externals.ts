@@ -1,7 +1,7 @@
 import Type from 'typebox'
 import { Shape } from '../model/validation/shape.js'
 import { argv, inline } from '../model/text/shell.js'
-import { call, checked, type Api } from '../routes/call.js'
+import { call, checkShape, type Api } from '../routes/call.js'
 import { nodeNetworks } from '../compose/stack/service.js'
 import { tolerating } from '../client/client.js'
 import type { Project } from '../compose/project.js'
@@ -80,6 +80,6 @@ function find(api: Api, kind: string, name: string) {
   const path = `/${kind}/${encodeURIComponent(name)}`
   return tolerating(
     [404],
-    api.json('GET', path).then((reply) => checked(objectShape, `GET ${path}`, reply)),
+    api.json('GET', path).then((reply) => checkShape(objectShape, `GET ${path}`, reply)),
   )
 }

@@ -10,15 +10,15 @@ import { rateLimitOptions } from './access/user-limits.js'
 import type { Backend } from './backend.js'
 import { ContainerNames } from './container-names.js'
 import type { RouteContext, Routes } from './context.js'
-import { docsRoutes } from './docs/index.js'
+import { registerDocsRoutes } from './docs/index.js'
 import { schemaController } from './serve.js'
 import { EventHub } from './event-hub.js'
 import type { BrowserPolicy } from './http/browsers.js'
 import { sendError } from './http/errors.js'
 import { parseQuery } from './http/query.js'
 import { maxApiVersion, splitVersion } from './http/versions.js'
-import { dockerRoutes } from './index.js'
-import { uiRoutes, type UiOptions } from './ui/index.js'
+import { registerDockerRoutes } from './index.js'
+import { registerUiRoutes, type UiOptions } from './ui/index.js'
 import { LocalExecs } from './local-execs.js'
 import { RemoteContainers } from './remote/remote-containers.js'
 import { acceptUpgrades } from './upgrades.js'
@@ -149,10 +149,10 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     connectAs,
     closing: closing.signal,
   }
-  app.register(async (scope) => dockerRoutes(scope, context))
-  app.register(async (scope) => docsRoutes(scope, context))
+  app.register(async (scope) => registerDockerRoutes(scope, context))
+  app.register(async (scope) => registerDocsRoutes(scope, context))
   const { ui } = options
-  if (ui !== undefined) app.register(async (scope) => uiRoutes(scope, ui))
+  if (ui !== undefined) app.register(async (scope) => registerUiRoutes(scope, ui))
   return app
 }
 

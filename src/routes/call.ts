@@ -52,7 +52,7 @@ export function open(
 }
 
 /** @throws {Error} if skepd's reply does not match the shape. */
-export function checked<S extends TSchema>(shape: Shape<S>, route: string, reply: unknown): Static<S> {
+export function checkShape<S extends TSchema>(shape: Shape<S>, route: string, reply: unknown): Static<S> {
   if (shape.validate(reply)) return reply
   throw unexpected(route, shape.errors(reply))
 }

@@ -4,7 +4,7 @@ import { DockerClient } from '../client/client.js'
 import type { RouteContext } from './context.js'
 import { forwardToEngine } from './engine.js'
 import { sendUnchecked } from './http/response.js'
-import { lenientBoolean } from './http/query.js'
+import { parseLenientBoolean } from './http/query.js'
 import { intercept } from './serve.js'
 import { relayedRoutes } from './schema/engine/routes.js'
 
@@ -36,12 +36,12 @@ interface Item {
 }
 
 /** Handles `docker system df`. Adds the totals for an older engine, because current clients show zeros without them. */
-export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
+export function registerDiskUsageRoute(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   intercept(app, relayedRoutes.diskUsage, async (request, reply) => {
     if (isOlderThan(request.apiVersion, sumsSince) || !isOlderThan(engine.apiVersion, sumsSince))
       return forwardToEngine(engine, request, reply)
     const usage = (await new DockerClient(engine).json('GET', request.url)) as Usage
-    const isVerbose = lenientBoolean(request.query, 'verbose')
+    const isVerbose = parseLenientBoolean(request.query, 'verbose')
     const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
     const selected = Object.entries(computeTotals(usage, isVerbose)).filter(
       ([, { type }]) => types.length === 0 || types.includes(type),

@@ -17,7 +17,7 @@ type ExaminedNode = Examination['nodes'][number]
 const nodesAtOnce = 100
 
 /** The routes behind `skep doctor`, which runs the health checks on this node, or on all nodes. */
-export function doctorRoutes(app: FastifyInstance, { backend }: RouteContext): void {
+export function registerDoctorRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   const { swarm, daemon, examine } = backend
   serve(app, doctorOperation, async ({ query }, reply) => {
     const { nodeId } = swarm.status()

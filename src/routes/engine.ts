@@ -10,7 +10,7 @@ import type { RouteContext } from './context.js'
 import { copyWithBody } from './http/body.js'
 import { relay, takeOver } from './http/engine.js'
 import { getCloseSignal } from './http/stream.js'
-import { strictBoolean } from './http/query.js'
+import { parseStrictBoolean } from './http/query.js'
 import { relayedRoutes } from './schema/engine/routes.js'
 import type { Method } from './schema/route-name.js'
 import { intercept } from './serve.js'
@@ -41,7 +41,7 @@ const passThroughRoutes: readonly RouteDefinition[] = [
 ]
 
 /** Registers the routes that Skep passes through to the engine unchanged. */
-export function engineRoutes(
+export function registerEngineRoutes(
   app: FastifyInstance,
   { env, backend: { engine }, remote, execs }: RouteContext,
 ): void {
@@ -49,7 +49,7 @@ export function engineRoutes(
   intercept(app, relayedRoutes.distribution, async (request, reply) => {
     if (request.access.restriction !== undefined)
       return relay(reply, await inspectDistribution(engine, request))
-    if (!strictBoolean(request.query, 'nodeLogin')) return forwardToEngine(engine, request, reply)
+    if (!parseStrictBoolean(request.query, 'nodeLogin')) return forwardToEngine(engine, request, reply)
     mustBeAdministrator(request)
     return relay(reply, await inspectDistribution(engine, request, credentials))
   })

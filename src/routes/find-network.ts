@@ -4,7 +4,7 @@ import type { View } from '../store/store.js'
 import { toNetworkInspect, type NetworkInspect } from './convert/network.js'
 
 /** Returns the cluster networks that the API shows to users. */
-export function visibleNetworks(view: View | undefined): readonly Network[] {
+export function listVisibleNetworks(view: View | undefined): readonly Network[] {
   return (view?.networks.list() ?? []).filter(isVisibleNetwork)
 }
 
@@ -90,7 +90,7 @@ export function mergeNetworks(
 ): readonly FoundNetwork[] {
   // If the engine has both a fallback bridge and its successor, the later one wins.
   const backingNetworks = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
-  const networks = visibleNetworks(view).map((network): FoundNetwork => {
+  const networks = listVisibleNetworks(view).map((network): FoundNetwork => {
     const engineId = backingNetworks.get(network.id)
     return { network: toNetworkInspect(network), owner: 'swarm', ...(engineId !== undefined && { engineId }) }
   })

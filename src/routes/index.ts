@@ -4,38 +4,38 @@ import { ownTurn } from '../env/turns.js'
 import { isOlderThan } from '../model/api-version.js'
 import { badRequest } from '../model/errors.js'
 import type { RouteContext } from './context.js'
-import { diskUsageRoute } from './disk-usage.js'
-import { doctorRoutes } from './doctor.js'
-import { buildRoute, engineRoutes } from './engine.js'
-import { containerRoutes } from './containers/index.js'
-import { eventRoutes } from './events/index.js'
+import { registerDiskUsageRoute } from './disk-usage.js'
+import { registerDoctorRoutes } from './doctor.js'
+import { buildRoute, registerEngineRoutes } from './engine.js'
+import { registerContainerRoutes } from './containers/index.js'
+import { registerEventRoutes } from './events/index.js'
 import { readBody, maxValuesWithPorts } from './http/body.js'
 import { checkVersionRange, maxApiVersion } from './http/versions.js'
-import { keyRoutes } from './keys/index.js'
-import { networkRoutes } from './networks/index.js'
-import { nodeRoutes } from './nodes.js'
-import { localVolumeRoutes } from './local-volumes/index.js'
-import { pathRoutes } from './path.js'
-import { placementRoutes } from './placement.js'
+import { registerKeyRoutes } from './keys/index.js'
+import { registerNetworkRoutes } from './networks/index.js'
+import { registerNodeRoutes } from './nodes.js'
+import { registerLocalVolumeRoutes } from './local-volumes/index.js'
+import { registerPathRoutes } from './path.js'
+import { registerPlacementRoutes } from './placement.js'
 import { pruneRoutes } from './prune.js'
-import { recoveryRoutes } from './recovery.js'
-import { secretRoutes } from './secrets.js'
+import { registerRecoveryRoutes } from './recovery.js'
+import { registerSecretRoutes } from './secrets.js'
 import { runRoute } from './services/cron.js'
-import { historyRoutes } from './services/history.js'
-import { serviceRoutes } from './services/index.js'
-import { stackRoutes } from './stacks.js'
-import { statusRoutes } from './status.js'
-import { swarmRoutes } from './swarm.js'
-import { systemRoutes } from './system.js'
-import { taskRoutes } from './tasks.js'
+import { registerHistoryRoutes } from './services/history.js'
+import { registerServiceRoutes } from './services/index.js'
+import { registerStackRoutes } from './stacks.js'
+import { registerStatusRoutes } from './status.js'
+import { registerSwarmRoutes } from './swarm.js'
+import { registerSystemRoutes } from './system.js'
+import { registerTaskRoutes } from './tasks.js'
 import { pruneNodesRoute } from './prune-nodes.js'
-import { userRoutes } from './users.js'
-import { volumeRoutes } from './volumes.js'
+import { registerUserRoutes } from './users.js'
+import { registerVolumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 import { archiveType, bytesType } from './schema/operation.js'
 import { serve } from './serve.js'
-import { progressRoutes } from './progress/index.js'
-import { stackRemovalRoute } from './stack-removal.js'
+import { registerProgressRoutes } from './progress/index.js'
+import { registerStackRemovalRoute } from './stack-removal.js'
 
 /** Bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them. */
 const longBodyBytes = 64 * 1024
@@ -44,7 +44,7 @@ const longBodyBytes = 64 * 1024
  * Registers Docker's API: the hooks that all routes share, and the routes. Paths arrive here without their version
  * prefix, which is in `request.apiVersion`.
  */
-export function dockerRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerDockerRoutes(app: FastifyInstance, context: RouteContext): void {
   const { daemon } = context.backend
 
   // Hooks can simply throw: Fastify turns the exception into an error response.
@@ -91,36 +91,36 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   })
   serve(app, { route: 'OPTIONS /*', role: 'admin' }, (_request, reply) => reply.send())
 
-  systemRoutes(app, context)
-  swarmRoutes(app, context)
-  recoveryRoutes(app, context)
-  nodeRoutes(app)
-  serviceRoutes(app, context)
-  historyRoutes(app)
+  registerSystemRoutes(app, context)
+  registerSwarmRoutes(app, context)
+  registerRecoveryRoutes(app, context)
+  registerNodeRoutes(app)
+  registerServiceRoutes(app, context)
+  registerHistoryRoutes(app)
   runRoute(app)
-  taskRoutes(app, context)
-  secretRoutes(app)
-  networkRoutes(app, context)
-  volumeRoutes(app, context)
-  placementRoutes(app, context)
-  localVolumeRoutes(app, context)
-  stackRoutes(app, context)
-  stackRemovalRoute(app, context)
-  progressRoutes(app, context)
-  statusRoutes(app, context)
-  userRoutes(app, context)
-  keyRoutes(app, context)
+  registerTaskRoutes(app, context)
+  registerSecretRoutes(app)
+  registerNetworkRoutes(app, context)
+  registerVolumeRoutes(app, context)
+  registerPlacementRoutes(app, context)
+  registerLocalVolumeRoutes(app, context)
+  registerStackRoutes(app, context)
+  registerStackRemovalRoute(app, context)
+  registerProgressRoutes(app, context)
+  registerStatusRoutes(app, context)
+  registerUserRoutes(app, context)
+  registerKeyRoutes(app, context)
   watchRoute(app, context)
-  doctorRoutes(app, context)
+  registerDoctorRoutes(app, context)
   pruneNodesRoute(app, context)
-  pathRoutes(app, context)
+  registerPathRoutes(app, context)
   for (const routes of context.featureRoutes) routes(app, context)
-  eventRoutes(app, context)
-  containerRoutes(app, context)
+  registerEventRoutes(app, context)
+  registerContainerRoutes(app, context)
   buildRoute(app, context)
   pruneRoutes(app, context)
-  diskUsageRoute(app, context)
-  engineRoutes(app, context)
+  registerDiskUsageRoute(app, context)
+  registerEngineRoutes(app, context)
 }
 
 async function resolveContainerName({ names }: RouteContext, request: FastifyRequest): Promise<void> {

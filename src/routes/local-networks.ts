@@ -4,7 +4,7 @@ import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../worker/engine/swa
 import type { Env } from '../env/env.js'
 import { overlayOptions } from '../model/networks/data-path-network.js'
 import type { NetworkInspect } from './convert/network.js'
-import { parseBody, latestResponse } from './http/engine.js'
+import { parseBody, readLatestResponse } from './http/engine.js'
 import type { LocalNetwork } from './find-network.js'
 
 /**
@@ -37,7 +37,7 @@ export async function localNetwork(
   verbose: boolean,
 ): Promise<NetworkInspect | undefined> {
   const path = `/networks/${encodeURIComponent(id)}${verbose ? '?verbose=true' : ''}`
-  const response = await latestResponse(engine, path)
+  const response = await readLatestResponse(engine, path)
   return response && addEnableIpv4(parseBody(response) as NetworkInspect)
 }
 

@@ -6,14 +6,14 @@ import type { ManagerReader } from './backend.js'
 import { encodeNode } from './convert/node.js'
 import { sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
-import { lenientBoolean, objectVersion } from './http/query.js'
+import { parseLenientBoolean, parseObjectVersion } from './http/query.js'
 import { nodeOperations as operations } from './schema/swarm.js'
 import { serve } from './serve.js'
 
 const filterKeys = ['id', 'name', 'role', 'membership', 'label', 'node.label']
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/nodes.go. */
-export function nodeRoutes(app: FastifyInstance): void {
+export function registerNodeRoutes(app: FastifyInstance): void {
   serve(app, operations.list, async (request, reply) => {
     const filters = Filters.parse(request.query, filterKeys)
     const manager = await request.access.read()
@@ -28,7 +28,7 @@ export function nodeRoutes(app: FastifyInstance): void {
   })
 
   serve(app, operations.update, async (request, reply) => {
-    const version = objectVersion(request.query, 'node')
+    const version = parseObjectVersion(request.query, 'node')
     const { control } = await request.access.manager()
     await control.updateNode({ id: request.params.id, version, spec: request.body })
     return sendNothing(reply)
@@ -36,7 +36,7 @@ export function nodeRoutes(app: FastifyInstance): void {
 
   serve(app, operations.remove, async (request, reply) => {
     const { control } = await request.access.manager()
-    const force = lenientBoolean(request.query, 'force')
+    const force = parseLenientBoolean(request.query, 'force')
     await control.removeNode({ id: request.params.id, force })
     return sendNothing(reply)
   })

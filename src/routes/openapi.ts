@@ -4,7 +4,7 @@ import Fastify, { type FastifyContextConfig, type FastifyInstance } from 'fastif
 import type { RouteContext } from './context.js'
 import { schemaController, routerPath } from './serve.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
-import { dockerRoutes } from './index.js'
+import { registerDockerRoutes } from './index.js'
 import { hoistComponents } from './schema/components.js'
 import { engineOperations } from './schema/engine/index.js'
 import { addExamples, describeSamples } from './schema/examples/document.js'
@@ -59,7 +59,7 @@ export async function createDocumentation(context: RouteContext): Promise<Docume
   })
   await page.register(swaggerUi, { routePrefix: '/docs', transformSpecification: describeSamples })
   // Register the API routes only for their schemas. This instance serves nothing but the documentation.
-  await page.register(async (scope) => dockerRoutes(scope, context))
+  await page.register(async (scope) => registerDockerRoutes(scope, context))
   declareEngineOperations(page)
   await page.ready()
   const json = JSON.stringify(page.swagger(), undefined, 2)

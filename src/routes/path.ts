@@ -17,7 +17,7 @@ import { serve } from './serve.js'
 const nodesAtOnce = 100
 
 /** Lets `skep deploy` find out where the sources of bind mounts are. */
-export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerPathRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm, daemon } = context.backend
 
   serve(app, operations.compare, async ({ query }, reply) => {

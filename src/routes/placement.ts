@@ -8,7 +8,7 @@ import { drainPlanOperation, placementOperations as operations } from './schema/
 import { serve, serveWithPlan } from './serve.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
-export function placementRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerPlacementRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, closing } = context
 
   serve(app, operations.explain, async ({ access, params }, reply) => {

@@ -8,7 +8,7 @@ import { archiveType } from './schema/operation.js'
 import { serve } from './serve.js'
 
 /** Skep's own routes for disaster recovery: recover, backup and restore. Docker's API has no equivalent. */
-export function recoveryRoutes(
+export function registerRecoveryRoutes(
   app: FastifyInstance,
   { env, backend: { swarm }, events }: RouteContext,
 ): void {

@@ -9,7 +9,7 @@ import type { View } from '../store/store.js'
 import { encodeConfig, encodeSecret } from './convert/secret.js'
 import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
-import { objectVersion } from './http/query.js'
+import { parseObjectVersion } from './http/query.js'
 import { configOperations, secretOperations } from './schema/secrets.js'
 import { serve } from './serve.js'
 
@@ -27,7 +27,7 @@ interface DataKind<T extends Secret | Config> {
 }
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/secrets.go and configs.go. */
-export function secretRoutes(app: FastifyInstance): void {
+export function registerSecretRoutes(app: FastifyInstance): void {
   dataRoutes(app, {
     kind: 'secret',
     operations: secretOperations,
@@ -69,7 +69,7 @@ function dataRoutes<T extends Secret | Config>(app: FastifyInstance, data: DataK
   })
 
   serve(app, operations.update, async (request, reply) => {
-    const version = objectVersion(request.query, kind)
+    const version = parseObjectVersion(request.query, kind)
     const { control } = await request.access.manager()
     await control[`update${noun}`]({ id: request.params.id, version, spec: request.body })
     return sendNothing(reply)

@@ -37,7 +37,7 @@ interface VolumeQuery {
 }
 
 /** Removes a stack, and then its volumes. A repeated request finds the remaining volumes, because it asks the nodes. */
-export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): void {
+export function registerStackRemovalRoute(app: FastifyInstance, context: RouteContext): void {
   serve(app, lifecycleOperations.planRemoval, async ({ access, params: { id: stack }, query }, reply) => {
     const { volumes: withVolumes, keepVolumes } = query
     const { view, control } = await access.manager()

@@ -31,7 +31,7 @@ import { sendJson, sendList } from './http/response.js'
 import { isNetworkPlugin, listTakenNames } from './networks/create.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { streamLogs } from './services/logs.js'
-import { namedChanges, type PlannedRelease } from './services/named-changes.js'
+import { listNamedChanges, type PlannedRelease } from './services/named-changes.js'
 import { checkPortsAreFree } from './taken-ports.js'
 import { checkPortsAreReachable, reachWarning } from './networks/reach.js'
 import { printable } from '../model/text/printable.js'
@@ -70,7 +70,7 @@ interface WantedStack {
 type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
 /** Skep's own routes that deploy a stack as a whole. */
-export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerStackRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, operations.history, (request, reply) => sendHistory(request, reply, { withSpecs: false }))
 
   serve(app, operations.specsHistory, async (request, reply) => {
@@ -400,7 +400,7 @@ function describeChange(
   planned?: PlannedRelease,
 ) {
   const changes =
-    before !== undefined && after !== undefined ? namedChanges(view, before, after, planned) : []
+    before !== undefined && after !== undefined ? listNamedChanges(view, before, after, planned) : []
   return { kind, name, action, changes, revision, keepsTasks, isDeferred, note }
 }
 

@@ -43,13 +43,13 @@ import { toOutcome } from '../model/stacks/deployment.js'
 const loadProblems = () => import('../manager/problems/index.js')
 
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
-export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContext): void {
+export function registerStatusRoutes(app: FastifyInstance, { backend, env }: RouteContext): void {
   serve(app, operations.status, async ({ access, query }, reply) => {
     const { manager, hasLeader } = await getLastKnownManager(access)
     const { view } = manager
     const { name = '' } = query
     const versions = groupNodeVersions(view)
-    const facts = problemFacts(env, manager, hasLeader)
+    const facts = collectProblemFacts(env, manager, hasLeader)
     const services = selectServices(view, name)
     const { findProblems, getConfirmedPhase } = await loadProblems()
     let problems = findProblems(facts, name === '' ? undefined : getScope(view, name, services))
@@ -90,7 +90,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
   serve(app, operations.acknowledge, async ({ access, params: { id } }, reply) => {
     const manager = await access.manager()
     const { findProblems } = await loadProblems()
-    const { open, acknowledged } = findProblems(problemFacts(env, manager, true))
+    const { open, acknowledged } = findProblems(collectProblemFacts(env, manager, true))
     const problem = [...open, ...acknowledged].find((other) => other.id === id)
     if (problem === undefined) {
       throw notFound('problem', id, `problem ${id} not found: 'skep status' lists the current problems`)
@@ -144,7 +144,7 @@ export function describeServices(
     .sort(worstFirst)
 }
 
-export function problemFacts(
+export function collectProblemFacts(
   env: Env,
   manager: ManagerReader & Pick<ProblemFacts, 'wholeView'>,
   hasLeader: boolean,

@@ -5,12 +5,15 @@ import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
 import { sendJson, sendNothing } from './http/response.js'
-import { lenientBoolean, objectVersion, rotateFlag } from './http/query.js'
+import { parseLenientBoolean, parseObjectVersion, rotateFlag } from './http/query.js'
 import { swarmOperations as operations } from './schema/swarm.js'
 import { serve } from './serve.js'
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/swarm.go. */
-export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }: RouteContext): void {
+export function registerSwarmRoutes(
+  app: FastifyInstance,
+  { backend: { swarm }, events }: RouteContext,
+): void {
   serve(app, operations.inspect, async (_request, reply) => {
     const manager = await swarm.manager()
     return sendJson(reply, toSwarm(requireCluster(manager.view), manager))
@@ -29,12 +32,12 @@ export function swarmRoutes(app: FastifyInstance, { backend: { swarm }, events }
   })
 
   serve(app, operations.leave, async ({ query }, reply) => {
-    await swarm.leave(lenientBoolean(query, 'force'))
+    await swarm.leave(parseLenientBoolean(query, 'force'))
     return sendNothing(reply)
   })
 
   serve(app, operations.update, async ({ access, query, body }, reply) => {
-    const version = objectVersion(query, 'swarm')
+    const version = parseObjectVersion(query, 'swarm')
     const rotations = {
       rotateWorkerToken: rotateFlag(query, 'rotateWorkerToken'),
       rotateManagerToken: rotateFlag(query, 'rotateManagerToken'),

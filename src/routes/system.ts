@@ -6,7 +6,7 @@ import type { RouteContext } from './context.js'
 import { omitEmpty } from './convert/meta.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
 import { sendUnchecked } from './http/response.js'
-import { parseBody, latestResponse } from './http/engine.js'
+import { parseBody, readLatestResponse } from './http/engine.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
 import type { NodeStatus } from '../node/status.js'
@@ -15,7 +15,7 @@ import { serve } from './serve.js'
 type Json = Readonly<Record<string, unknown>>
 
 /** `/_ping`, `/version`, `/info`. Behaviour: moby daemon/server/router/system. */
-export function systemRoutes(app: FastifyInstance, { backend }: RouteContext): void {
+export function registerSystemRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   serve(app, operations.ping, (_request, reply) => setPingHeaders(backend, reply).send(Buffer.from('OK')))
 
   serve(app, operations.pingHead, (_request, reply) => {
@@ -55,7 +55,7 @@ function swarmHeader({ state, controlAvailable }: NodeStatus): string {
 }
 
 async function version({ engine, daemon }: Backend, asksEngine: boolean): Promise<Json> {
-  const latest = asksEngine ? await latestResponse(engine, '/version') : undefined
+  const latest = asksEngine ? await readLatestResponse(engine, '/version') : undefined
   const response =
     latest === undefined ? { Version: daemon.version, Os: 'linux' } : (parseBody(latest) as Json)
   const versions = { ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }
@@ -74,7 +74,7 @@ async function version({ engine, daemon }: Backend, asksEngine: boolean): Promis
 }
 
 async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
-  const latest = await latestResponse(engine, '/info')
+  const latest = await readLatestResponse(engine, '/info')
   // This comes last, because a node that retries its start can become `pending` again while the engine responds.
   await swarm.settled()
   const swarmSection = buildSwarmInfo(swarm)

@@ -22,7 +22,7 @@ import { serve } from './serve.js'
 const filterKeys = ['_up-to-date', 'desired-state', 'id', 'label', 'name', 'node', 'runtime', 'service']
 
 /** Behaviour: moby daemon/cluster/tasks.go; moby/swarmkit manager/controlapi/task.go. */
-export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerTaskRoutes(app: FastifyInstance, context: RouteContext): void {
   const wholeLists = new WholeLists()
 
   serve(app, operations.list, async (request, reply) => {

@@ -27,7 +27,7 @@ import { serve } from './serve.js'
 const defaultAuditLimit = 100
 
 /** The routes behind `skep user` and `skep audit`. */
-export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
+export function registerUserRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
   serve(app, operations.whoami, ({ access }, reply) => {
     const { name, fingerprint } = access.caller
     const user = fingerprint === undefined ? undefined : access.localManager()?.view.users.get(name)

@@ -9,10 +9,10 @@ import type { RouteContext } from './context.js'
 import { toVolume } from './convert/volume.js'
 import { forwardToEngine } from './engine.js'
 import { sendJson, sendNothing, sendUnchecked } from './http/response.js'
-import { parseBody, latestResponse, relay } from './http/engine.js'
+import { parseBody, readLatestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
 import { listLiveReleases } from '../model/services/releases.js'
-import { lenientBoolean, objectVersion } from './http/query.js'
+import { parseLenientBoolean, parseObjectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { readViewIfManager } from './access/request-access.js'
 import { serve, type RequestOf } from './serve.js'
@@ -35,7 +35,7 @@ const filterKeys = ['dangling', 'driver', 'label', 'name']
  * that cannot involve a cluster volume go to the engine unchanged.
  * Behaviour: moby daemon/server/router/volume, daemon/cluster/volumes.go.
  */
-export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): void {
+export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   const { engine, swarm } = backend
   serve(
     app,
@@ -62,13 +62,13 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   }
 
   async function listLocal(url: string): Promise<VolumeList> {
-    const latest = await latestResponse(engine, url)
+    const latest = await readLatestResponse(engine, url)
     if (latest === undefined) return { Warnings: [engineDownWarning] }
     return parseBody(latest) as VolumeList
   }
 
   async function inspect({ access, url, params }: RequestOf<typeof operations.inspect>, reply: FastifyReply) {
-    const response = access.restriction === undefined ? await latestResponse(engine, url) : undefined
+    const response = access.restriction === undefined ? await readLatestResponse(engine, url) : undefined
     if (response !== undefined && response.status !== 404) return relay(reply, response)
     const { view } = await access.manager()
     return sendJson(reply, toVolume(findVolume(view, params.id)))
@@ -76,7 +76,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
 
   async function remove(request: RequestOf<typeof operations.remove>, reply: FastifyReply) {
     const { access, url, query, params } = request
-    const force = lenientBoolean(query, 'force')
+    const force = parseLenientBoolean(query, 'force')
     // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
     // `force` it succeeds even for unknown volumes.
     const [path = ''] = url.split('?')
@@ -141,7 +141,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
         'volume update only valid for cluster volumes, but swarm is unavailable',
       )
     }
-    const version = objectVersion(query, 'swarm object')
+    const version = parseObjectVersion(query, 'swarm object')
     const { control } = await access.manager()
     const availability = body.Spec?.Availability
     await control.updateVolume({

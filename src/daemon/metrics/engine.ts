@@ -1,5 +1,5 @@
 import type { HostEngine } from '../../worker/engine/interface.js'
-import { parseBody, latestResponse } from '../../routes/http/engine.js'
+import { parseBody, readLatestResponse } from '../../routes/http/engine.js'
 import type { Collector } from './collector.js'
 
 /**
@@ -65,6 +65,6 @@ export const engineMetrics: Collector = (gauge) => {
 
 /** Returns an empty object while the engine is down, so that a scrape still delivers the swarm's metrics. */
 async function ask(engine: HostEngine, path: string): Promise<Readonly<Record<string, unknown>>> {
-  const response = await latestResponse(engine, path)
+  const response = await readLatestResponse(engine, path)
   return response === undefined ? {} : (parseBody(response) as Readonly<Record<string, unknown>>)
 }

@@ -9,7 +9,7 @@ import type { Node } from '../../model/objects.js'
 import { sumReservations } from '../../manager/scheduler/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { countManagers, listManagers } from '../../routes/manager-count.js'
-import { problemFacts } from '../../routes/status.js'
+import { collectProblemFacts } from '../../routes/status.js'
 import { nanosPerCpu, nodeLabelNames, type Collector } from './collector.js'
 
 /** Metrics that Docker lacks, meant for alerts on problems that affect users. Every manager reports them. */
@@ -172,7 +172,7 @@ export const problemMetrics: Collector = (gauge) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
     const hasLeader = listManagers(manager).some(({ status }) => status.leader)
-    const problems = findProblems(problemFacts(env, manager, hasLeader))
+    const problems = findProblems(collectProblemFacts(env, manager, hasLeader))
     for (const kind of problemKinds) {
       const count = (list: readonly Problem[]) => list.filter((problem) => problem.kind === kind).length
       open.set({ kind }, count(problems.open))

@@ -8,7 +8,7 @@ type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
  * Adds the ports that Skep publishes to container list and inspect responses. The engine omits them, because it shows
  * no ports for networks whose driver is a plugin, as Skep's is.
  */
-export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
+export function createHostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,
     inspect: (container) => addBindings(container, listPorts(container.NetworkSettings, network.hostPorts())),

@@ -4,33 +4,33 @@ import type { RouteContext } from '../context.js'
 import { forwardWithBody } from '../engine.js'
 import { parseForEngine, readBody, maxValuesWithPorts } from '../http/body.js'
 import { relay } from '../http/engine.js'
-import { hostPortRewriter } from './host-ports.js'
+import { createHostPortRewriter } from './host-ports.js'
 import { inspectRoutes } from './inspect.js'
-import { networkRewriter } from './networks.js'
+import { createNetworkRewriter } from './networks.js'
 import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
-import { secretVariableRewriter } from './secret-variables.js'
-import { socketMountRewriter } from './socket-mounts.js'
+import { createSecretVariableRewriter } from './secret-variables.js'
+import { createSocketMountRewriter } from './socket-mounts.js'
 import { intercept } from '../serve.js'
 import { relayedRoutes } from '../schema/engine/routes.js'
 import { composeProjectLabel } from '../../model/stacks/container-names.js'
 import { parseQuery } from '../http/query.js'
-import { lifeCycleRoutes } from './life-cycle.js'
-import { nameRewriter, resolveReferences } from './name-rewriter.js'
+import { registerLifeCycleRoutes } from './life-cycle.js'
+import { createNameRewriter, resolveReferences } from './name-rewriter.js'
 
 /** Registers the container routes whose requests or responses Skep modifies. */
-export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerContainerRoutes(app: FastifyInstance, context: RouteContext): void {
   // Order matters: the host port rewriter needs the addresses that the network rewriter adds.
   const rewriters = [
-    networkRewriter(context),
-    hostPortRewriter(context),
-    socketMountRewriter(context),
-    secretVariableRewriter(context),
-    nameRewriter(context),
+    createNetworkRewriter(context),
+    createHostPortRewriter(context),
+    createSocketMountRewriter(context),
+    createSecretVariableRewriter(context),
+    createNameRewriter(context),
   ]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)
-  lifeCycleRoutes(app, context)
+  registerLifeCycleRoutes(app, context)
 }
 
 /** Handles `docker create`: passes the request body through each `ContainerRewriter`, then sends it to the engine. */

@@ -23,7 +23,10 @@ type Action = (typeof actions)[number]
  * Handles the requests that start, stop, rename or remove a container. The agent must learn of them if the container
  * belongs to a task. The managers must learn of them if they change its addresses or names in swarm networks.
  */
-export function lifeCycleRoutes(app: FastifyInstance, { backend, remote, names }: RouteContext): void {
+export function registerLifeCycleRoutes(
+  app: FastifyInstance,
+  { backend, remote, names }: RouteContext,
+): void {
   const { engine, swarm } = backend
   for (const action of actions) {
     const definition = relayedRoutes[action]

@@ -15,7 +15,7 @@ import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
  * Shows the containers of a Compose project as Compose would have created them. A `container_name` replaces the task's
  * name. Compose's default name only follows it in lists, because scripts for a swarm read the task's name there.
  */
-export function nameRewriter({ names }: RouteContext): ContainerRewriter {
+export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
   return {
     isActive: () => names.listLocal().length > 0,
     async inspect(container) {

@@ -31,7 +31,7 @@ interface NodeNetworks {
  * user chose. This matters because Compose compares the IDs, and updaters such as Watchtower copy the settings when
  * they recreate a container.
  */
-export function networkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
+export function createNetworkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
   async function readNodeNetworks(): Promise<NodeNetworks> {
     const networks = await localNetworks(env, engine)
     return {

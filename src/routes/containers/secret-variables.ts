@@ -2,7 +2,7 @@ import { secretVariablesLabel } from '../../worker/executor/container-config.js'
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
-export function secretVariableRewriter({ backend: { swarm } }: RouteContext): ContainerRewriter {
+export function createSecretVariableRewriter({ backend: { swarm } }: RouteContext): ContainerRewriter {
   return {
     // The attachments exist while the node runs tasks.
     isActive: () => swarm.attachments !== undefined,

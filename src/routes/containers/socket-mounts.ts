@@ -5,7 +5,7 @@ import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
 /** Redirects mounts of the engine's socket to Skep's API. Responses still show the path that the user specified. */
-export function socketMountRewriter({ backend: { socketMounts } }: RouteContext): ContainerRewriter {
+export function createSocketMountRewriter({ backend: { socketMounts } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => socketMounts?.isUsed ?? false,
     create(body) {
@@ -26,7 +26,7 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
 }
 
 /**
- * Undoes `socketMountRewriter` in an inspect response, so that a mount of the engine's socket shows the path that the
+ * Undoes `createSocketMountRewriter` in an inspect response, so that a mount of the engine's socket shows the path that the
  * user specified. Also works for containers on other nodes.
  */
 export function restoreUserSources(container: InspectedContainer): InspectedContainer {

@@ -42,7 +42,7 @@ export function toDeployment(entry: StackState): Omit<DeploymentResponse, 'rollb
   }
 }
 
-export function stackNames(view: View): readonly string[] {
+export function listStackNames(view: View): readonly string[] {
   const names = new Set<string>()
   for (const service of view.services.unsorted()) {
     const name = getStackName(service)

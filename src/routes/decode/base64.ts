@@ -4,7 +4,7 @@ const alphabet = /^[A-Za-z0-9+/]$/
  * Returns the byte offset at which Go's base64 decoder would fail, or undefined if `text` is valid. Line breaks are
  * ignored. Behaviour: encoding/base64, StdEncoding.
  */
-export function base64Fault(text: string): number | undefined {
+export function findBase64Fault(text: string): number | undefined {
   // Fast path: almost all input is canonical base64, and needs no check of each character.
   if (Buffer.from(text, 'base64').toString('base64') === text) return undefined
   let digits = 0

@@ -41,7 +41,7 @@ const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/
  */
 export function checkContentType(contentType: string, hasBody: boolean): void {
   if (contentType === 'application/json' || (contentType === '' && !hasBody)) return
-  const fault = mediaTypeFault(contentType)
+  const fault = findMediaTypeFault(contentType)
   if (fault !== undefined) {
     throw badRequest(`malformed Content-Type header (${contentType}): mime: ${fault}`)
   }
@@ -52,7 +52,7 @@ export function checkContentType(contentType: string, hasBody: boolean): void {
 }
 
 /** Returns the error message of Go's mime.ParseMediaType for this header, or undefined if the header is valid. */
-export function mediaTypeFault(contentType: string): string | undefined {
+export function findMediaTypeFault(contentType: string): string | undefined {
   const [mediaType = '', ...parameters] = contentType.split(';')
   if (mediaType.trim() === '') return 'no media type'
   const [type = '', subtype, ...rest] = mediaType.trim().split('/')

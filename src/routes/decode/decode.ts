@@ -1,7 +1,7 @@
 import type { TSchema } from 'typebox'
 import { memoize } from '../../env/memoize.js'
 import type { SchemaNode } from '../../model/spec/schema.js'
-import { base64Fault } from './base64.js'
+import { findBase64Fault } from './base64.js'
 import { JsonNumber, JsonObject, type JsonValue } from './json-syntax.js'
 
 /** A JSON value has the wrong type for its field. The message matches Go's. */
@@ -108,7 +108,7 @@ class Decoder {
 
   /** Validates a base64 string and returns it in canonical form. */
   #bytes(schema: SchemaNode, text: string, path: FieldPath | undefined): string | undefined {
-    const fault = base64Fault(text)
+    const fault = findBase64Fault(text)
     if (fault === undefined) return Buffer.from(text, 'base64').toString('base64')
     return this.#mismatch(schema, text, path, 'string', `: illegal base64 data at input byte ${fault}`)
   }

@@ -5,7 +5,7 @@ import type { SchemaNode } from '../../model/spec/schema.js'
 import { isInRange, parseGoBoolean, toPlain } from './decode.js'
 import type { QueryOf } from '../schema/infer.js'
 import type { Operation } from '../schema/operation.js'
-import { base64Fault } from './base64.js'
+import { findBase64Fault } from './base64.js'
 import { JsonNumber, JsonObject, type JsonValue } from './json-syntax.js'
 import { ownValue } from '../../env/own.js'
 
@@ -119,7 +119,7 @@ function readScalar(schema: SchemaNode, value: JsonValue, location: InputLocatio
       if (typeof value !== 'string') throw mustBe('a string')
       if (schema.enum?.includes(value) === false) throw mustBe(`one of ${schema.enum.join(', ')}`)
       if (schema.format !== 'byte') return value
-      if (base64Fault(value) !== undefined) throw mustBe('in base64')
+      if (findBase64Fault(value) !== undefined) throw mustBe('in base64')
       return Buffer.from(value, 'base64').toString('base64')
     case 'integer':
     case 'number': {

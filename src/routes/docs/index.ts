@@ -5,7 +5,7 @@ import { contentPolicy, pageFiles } from './page.js'
 import { serve } from '../serve.js'
 
 /** Serves `/openapi.json`, and the documentation page under `/docs`. */
-export function docsRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerDocsRoutes(app: FastifyInstance, context: RouteContext): void {
   let made: Promise<Documentation> | undefined
   const documentation = () => {
     made ??= import('../openapi.js').then(({ createDocumentation }) => createDocumentation(context))

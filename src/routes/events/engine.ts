@@ -14,7 +14,7 @@ import type { Query } from '../http/query.js'
 import { localNetworks } from '../local-networks.js'
 import { addEngineNetworkIds } from '../swarm-filters.js'
 
-/** Adapts a client's filters for the engine. Drops the filter `container`, which `containerEventRewriter` applies. */
+/** Adapts a client's filters for the engine. Drops the filter `container`, which `createContainerEventRewriter` applies. */
 export async function toEngineQuery(
   env: Env,
   engine: HostEngine,
@@ -56,7 +56,7 @@ const networkEvent = /^\{"Type":"network","Action":"\w+","Actor":\{"ID":"(\w+)"/
  * IDs must match those in `docker inspect`, because proxies compare the two. An event passes through unchanged if its
  * network was removed before we could look it up.
  */
-export function networkEventRewriter(env: Env, engine: HostEngine): (line: string) => Promise<string> {
+export function createNetworkEventRewriter(env: Env, engine: HostEngine): (line: string) => Promise<string> {
   /** Networks by engine ID. A removed network stays in the map until its `destroy` event. */
   const known = new Map<string, NetworkInspect>()
   const learn = async () => {
@@ -94,7 +94,7 @@ const eventShape = new Shape(
  * that the filter `container` excludes. The engine cannot apply that filter, because a Compose name passes from one
  * container to the next. Behaviour: moby daemon/events/filter.go.
  */
-export function containerEventRewriter(
+export function createContainerEventRewriter(
   names: Pick<ContainerNames, 'listLocal'>,
   filters: Filters,
 ): (line: string) => string | undefined {

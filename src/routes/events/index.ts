@@ -11,10 +11,15 @@ import { isOlderThan } from '../../model/api-version.js'
 import { badRequest } from '../../model/errors.js'
 import type { RouteContext } from '../context.js'
 import { Filters } from '../../model/filters.js'
-import { timestampNs, type Query } from '../http/query.js'
+import { parseTimestampNs, type Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { systemOperations } from '../schema/system.js'
-import { containerEventRewriter, followEngineEvents, networkEventRewriter, toEngineQuery } from './engine.js'
+import {
+  createContainerEventRewriter,
+  followEngineEvents,
+  createNetworkEventRewriter,
+  toEngineQuery,
+} from './engine.js'
 import { serve, type RequestOf } from '../serve.js'
 
 const engineEndMs = 2000
@@ -29,7 +34,7 @@ type QueuedEvent = SwarmEvent | string
  * `GET /events`: streams the engine's events and, on a manager, the events of cluster objects.
  * Behaviour: moby daemon/server/router/system, daemon/events.go.
  */
-export function eventRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerEventRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, systemOperations.events, (request, reply) => streamEvents(context, request, reply))
 }
 
@@ -82,8 +87,8 @@ async function streamEvents(
     if (!signal.aborted) env.log.warn({ err: error }, "the engine's event stream ended")
   }
   const followEngine = () => {
-    const rewriteNetwork = networkEventRewriter(env, backend.engine)
-    const rewriteName = containerEventRewriter(names, filters)
+    const rewriteNetwork = createNetworkEventRewriter(env, backend.engine)
+    const rewriteName = createContainerEventRewriter(names, filters)
     return followEngineEvents(backend.engine, engineQuery, signal, async (line) => {
       const wanted = rewriteName(await rewriteNetwork(line))
       if (wanted !== undefined) queue.push(wanted)
@@ -120,8 +125,8 @@ async function streamEvents(
 }
 
 function parseRange(query: Query): TimeRange {
-  const since = timestampNs(query, 'since', "invalid value for 'since'")
-  const until = timestampNs(query, 'until', "invalid value for 'until'")
+  const since = parseTimestampNs(query, 'since', "invalid value for 'since'")
+  const until = parseTimestampNs(query, 'until', "invalid value for 'until'")
   if (since !== undefined && until !== undefined && since > until) {
     throw badRequest(
       `\`since\` time (${query.since ?? ''}) cannot be after \`until\` time (${query.until ?? ''})`,

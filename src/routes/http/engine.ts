@@ -8,7 +8,10 @@ import { isTransient } from '../../model/errors.js'
  * Sends a GET request to the engine. If the engine does not respond in time, returns the cached response for that path.
  * Returns undefined if nothing is cached or the engine is down.
  */
-export async function latestResponse(engine: HostEngine, path: string): Promise<LatestResponse | undefined> {
+export async function readLatestResponse(
+  engine: HostEngine,
+  path: string,
+): Promise<LatestResponse | undefined> {
   try {
     return await engine.ask(path)
   } catch (error) {

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError, errorText, hasReason, withoutRpcPrefix, type ErrorCode } from '../../model/errors.js'
 import { DaemonError } from '../../client/client.js'
-import { mediaTypeFault } from '../decode/body.js'
+import { findMediaTypeFault } from '../decode/body.js'
 import { isOwnPath } from '../schema/route-name.js'
 import { inApiWords } from '../../model/problems/remedies.js'
 
@@ -93,7 +93,7 @@ function buildOwnErrorBody(error: unknown, text: string): Pick<SwarmError, 'mess
 function readableText(error: unknown, request: FastifyRequest): string {
   if (getErrorCode(error) !== 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return errorText(error)
   const contentType = request.headers['content-type'] ?? ''
-  return `malformed Content-Type header (${contentType}): mime: ${mediaTypeFault(contentType) ?? 'invalid'}`
+  return `malformed Content-Type header (${contentType}): mime: ${findMediaTypeFault(contentType) ?? 'invalid'}`
 }
 
 function getErrorCode(error: unknown): unknown {

@@ -14,7 +14,7 @@ export function parseQuery(text: string): Query {
 const lenientlyFalse: ReadonlySet<string> = new Set(['', '0', 'no', 'false', 'none'])
 
 /** Parses a boolean parameter such as `force` or `follow`. Anything except the values in `lenientlyFalse` is true. */
-export function lenientBoolean<Q extends Readonly<Record<string, string | boolean | undefined>>>(
+export function parseLenientBoolean<Q extends Readonly<Record<string, string | boolean | undefined>>>(
   query: Q,
   name: keyof Q,
 ): boolean {
@@ -26,7 +26,7 @@ export function lenientBoolean<Q extends Readonly<Record<string, string | boolea
  * Parses a boolean parameter such as `status` or `verbose`, and rejects values that Go's strconv.ParseBool rejects.
  * @throws {SwarmError} InvalidArgument `invalid value for status: zz: strconv.ParseBool: …`.
  */
-export function strictBoolean<Q extends Query>(query: Q, name: keyof Q & string): boolean {
+export function parseStrictBoolean<Q extends Query>(query: Q, name: keyof Q & string): boolean {
   const value = query[name] || 'false'
   const parsed = parseGoBoolean(value)
   if (parsed !== undefined) return parsed
@@ -36,7 +36,7 @@ export function strictBoolean<Q extends Query>(query: Q, name: keyof Q & string)
 }
 
 /**
- * Like `strictBoolean`, with the shorter error message that Docker uses for the `rotate…` parameters.
+ * Like `parseStrictBoolean`, with the shorter error message that Docker uses for the `rotate…` parameters.
  * @throws {SwarmError} InvalidArgument.
  */
 export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): boolean {
@@ -50,7 +50,7 @@ export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): b
  * Parses the `version` parameter: the object version that an update is based on.
  * @throws {SwarmError} InvalidArgument `invalid service version 'x': strconv.ParseUint: …`.
  */
-export function objectVersion({ version = '' }: Query, kind: string): number {
+export function parseObjectVersion({ version = '' }: Query, kind: string): number {
   const isNumber = /^\d+$/.test(version)
   // This rounds above 2^53, which no version reaches.
   if (isNumber && BigInt(version) < 2n ** 64n) return Number(version)
@@ -65,7 +65,7 @@ export function objectVersion({ version = '' }: Query, kind: string): number {
  * @returns nanoseconds, or undefined if the parameter is absent.
  * @throws {SwarmError} InvalidArgument, with a message that begins with `what`.
  */
-export function timestampNs(query: Query, name: string, what: string): bigint | undefined {
+export function parseTimestampNs(query: Query, name: string, what: string): bigint | undefined {
   const text = query[name] ?? ''
   if (text === '') return undefined
   const [seconds = '', fraction = ''] = text.split(/\.(.*)/s)

@@ -10,7 +10,7 @@ import { serve } from '../serve.js'
 const loadRotation = () => import('./rotation.js')
 
 /** The routes behind `skep keys`. */
-export function keyRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerKeyRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, operations.list, async ({ access }, reply) => {
     const manager = await access.manager()
     const { keyList } = await loadRotation()

@@ -35,7 +35,7 @@ import { removeVolume } from './remove.js'
 import { serve, serveWithPlan } from '../serve.js'
 
 /** The routes behind `skep volume`. They work on any manager. */
-export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerLocalVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
   // Reads a volume move after a write. The new `manager()` call waits until a follower has caught up with that write.
   const readMove = async (id: string) => describeMove((await swarm.manager()).view, id)

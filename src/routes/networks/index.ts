@@ -10,13 +10,18 @@ import { toSummary } from '../convert/network.js'
 import { sendJson, sendNothing, sendUnchecked } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { Filters } from '../../model/filters.js'
-import { strictBoolean, type Query } from '../http/query.js'
+import { parseStrictBoolean, type Query } from '../http/query.js'
 import type { ResponseOf } from '../schema/infer.js'
 import { networkOperations as operations, type networkOperations } from '../schema/networks.js'
 import { readViewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
 import { connectRoutes } from './connect.js'
 import { createRoute } from './create.js'
-import { findNetworkToInspect, findNetworkToRemove, mergeNetworks, visibleNetworks } from '../find-network.js'
+import {
+  findNetworkToInspect,
+  findNetworkToRemove,
+  mergeNetworks,
+  listVisibleNetworks,
+} from '../find-network.js'
 import { localNetwork, localNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { buildIpamStatus, listMembers } from './members.js'
@@ -28,7 +33,7 @@ const filterKeys = ['label', 'label!', 'until']
  * Registers the network routes. They combine cluster networks from the store with local networks from the engine.
  * Behaviour: moby daemon/server/router/network, daemon/cluster/networks.go.
  */
-export function networkRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerNetworkRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, backend } = context
   const { engine, swarm } = backend
   /** Only an administrator sees the networks of the host, and the containers in them. */
@@ -50,7 +55,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
 
   serve(app, operations.inspect, async (request, reply) => {
     const { params, query, apiVersion } = request
-    const verbose = strictBoolean(query, 'verbose')
+    const verbose = parseStrictBoolean(query, 'verbose')
     const local = await listLocal(request.access)
     const view = await readViewIfManager(request.access)
     const { network, owner, engineId } = findNetworkToInspect(local, view, params.id, query.scope ?? '')
@@ -124,7 +129,7 @@ async function pruneSwarm(
   untilMs: number,
 ): Promise<readonly string[]> {
   const deleted: string[] = []
-  for (const network of visibleNetworks(manager.view)) {
+  for (const network of listVisibleNetworks(manager.view)) {
     const { spec, createdAtMs } = network
     if (spec.Ingress === true || createdAtMs > untilMs || !filters.selectsLabels(spec.Labels)) continue
     // Do not try to remove a network that a service uses, because each failed removal leaves an audit record.

@@ -29,7 +29,7 @@ export function reachWarning({ nodes }: Pick<View, 'nodes'>): string | undefined
 }
 
 /** Returns the warnings about a service's overlay networks and ingress ports. Docker's API accepts such a service. */
-export function serviceReachWarnings(view: View, spec: ServiceSpec): readonly string[] {
+export function findServiceReachWarnings(view: View, spec: ServiceSpec): readonly string[] {
   if (usesMesh(spec) && lacksRoot(view)) return [needsRootText]
   if (!usesMesh(spec) && !joinsOverlay(view, spec)) return []
   const warning = reachWarning(view)

@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { SwarmError } from '../../model/errors.js'
 import type { CallerManager } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
-import { stackNames, summariseStack } from '../convert/deployment.js'
+import { listStackNames, summariseStack } from '../convert/deployment.js'
 import { stringifyExact } from '../convert/json.js'
 import { heartbeatMs, sendJson } from '../http/response.js'
 import { ResponseStream } from '../http/stream.js'
@@ -71,10 +71,10 @@ function awaitRestart(context: RouteContext, request: ProgressRequest) {
 }
 
 /** Registers the routes that report on deployments, stacks and services, and those that stop, start and restart. */
-export function progressRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerProgressRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, lifecycleOperations.list, async ({ access }, reply) => {
     const manager = await access.manager()
-    const stacks = stackNames(manager.view).map((name) => summariseStack(manager, name))
+    const stacks = listStackNames(manager.view).map((name) => summariseStack(manager, name))
     return sendJson(reply, { stacks })
   })
   serve(app, lifecycleOperations.inspect, async (request, reply) =>

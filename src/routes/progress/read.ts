@@ -33,7 +33,7 @@ import type { RouteContext } from '../context.js'
 import { summariseStack, toDeployment } from '../convert/deployment.js'
 import type { ProgressReport, DeploymentProgress } from '../schema/progress.js'
 import type { DeploymentResponse } from '../schema/types.js'
-import { describeServices, problemFacts, getScope } from '../status.js'
+import { describeServices, collectProblemFacts, getScope } from '../status.js'
 import { findDeployment, getDeploymentId } from '../../manager/control/stack-history.js'
 
 type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
@@ -211,7 +211,7 @@ function buildProgressReport(
   shown: readonly Service[],
   judged = shown,
 ): ProgressReport {
-  const facts = problemFacts(env, manager, true)
+  const facts = collectProblemFacts(env, manager, true)
   const { view, nowMs } = facts
   const { open, warnings } = findProblems(facts, getScope(view, name, shown))
   const progress = {

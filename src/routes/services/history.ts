@@ -8,12 +8,12 @@ import type { View } from '../../store/store.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import type { SpecChange } from '../schema/types.js'
-import { namedChanges } from './named-changes.js'
+import { listNamedChanges } from './named-changes.js'
 import { serve } from '../serve.js'
 import { writeOnce } from '../repeats.js'
 
 /** Skep's own routes that list a service's earlier specs, preview a change, and roll back to one of them. */
-export function historyRoutes(app: FastifyInstance): void {
+export function registerHistoryRoutes(app: FastifyInstance): void {
   serve(app, operations.history, async (request, reply) => {
     const { view } = await request.access.manager()
     const service = findService(view, request.params.id)
@@ -39,7 +39,7 @@ export function historyRoutes(app: FastifyInstance): void {
     const { normaliseServiceSpec } = await import('../../manager/control/services/normalise.js')
     const update = { id, version, spec: body, registryAuthFrom: 'spec', rollback: 'none' } as const
     const { effects = [] } = await control.updateService({ ...update, dryRun: true })
-    const changes = namedChanges(view, spec, normaliseServiceSpec(body))
+    const changes = listNamedChanges(view, spec, normaliseServiceSpec(body))
     return sendJson(reply, { changes, effects })
   })
 
@@ -47,7 +47,7 @@ export function historyRoutes(app: FastifyInstance): void {
     const { view, control } = await access.manager()
     const { id, spec } = findService(view, params.id)
     const { spec: after, effects = [] } = await control.rollbackService({ id, ...query, dryRun: true })
-    return sendJson(reply, { changes: namedChanges(view, spec, after), effects })
+    return sendJson(reply, { changes: listNamedChanges(view, spec, after), effects })
   })
 
   serve(app, operations.rollback, async (request, reply) => {
@@ -83,7 +83,7 @@ export function* revisionEntries(view: View, service: Service): Generator<Revisi
   for (const [index, { number, setAtMs, spec }] of newestFirst) {
     const previous = former[index - 1]
     const cause = number === 1 ? 'create' : previous?.replacedBy
-    const changes = previous === undefined ? null : namedChanges(view, previous.spec, spec)
+    const changes = previous === undefined ? null : listNamedChanges(view, previous.spec, spec)
     yield { number, setAtMs, ...(cause !== undefined && { cause }), spec, changes }
   }
 }

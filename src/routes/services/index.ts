@@ -7,8 +7,8 @@ import type { RouteContext } from '../context.js'
 import { encodeService, encodeServiceWithSpec } from '../convert/service.js'
 import { gateServiceSpec } from '../decode/gates.js'
 import { sendJson, sendNothing, sendObject } from '../http/response.js'
-import { objectVersion, strictBoolean, type Query } from '../http/query.js'
-import { serviceReachWarnings } from '../networks/reach.js'
+import { parseObjectVersion, parseStrictBoolean, type Query } from '../http/query.js'
+import { findServiceReachWarnings } from '../networks/reach.js'
 import { serviceOperations as operations } from '../schema/services.js'
 import { listServices } from './list.js'
 import { streamLogs } from './logs.js'
@@ -25,13 +25,13 @@ const updateDefaults: UpdateConfig = {
 const orNull = (warnings: readonly string[]) => (warnings.length > 0 ? warnings : null)
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/services.go. */
-export function serviceRoutes(app: FastifyInstance, context: RouteContext): void {
+export function registerServiceRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
 
   serve(app, operations.list, listServices)
 
   serve(app, operations.inspect, async ({ access, params, query }, reply) => {
-    const insertDefaults = strictBoolean(query, 'insertDefaults')
+    const insertDefaults = parseStrictBoolean(query, 'insertDefaults')
     const { view } = await access.manager()
     const service = findService(view, params.id)
     if (!insertDefaults) return sendObject(reply, service, encodeService)
@@ -42,19 +42,19 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
     const spec = gateServiceSpec(request.body, request.apiVersion)
     const { control, view } = await request.access.manager()
     const { id } = await control.createService({ spec, ...registryAuth(request) })
-    return sendJson(reply, { ID: id, Warnings: orNull(serviceReachWarnings(view, spec)) })
+    return sendJson(reply, { ID: id, Warnings: orNull(findServiceReachWarnings(view, spec)) })
   })
 
   serve(app, operations.update, async (request, reply) => {
     const { query } = request
     const spec = gateServiceSpec(request.body, request.apiVersion)
-    const version = objectVersion(query, 'service')
+    const version = parseObjectVersion(query, 'service')
     const registryAuthFrom = registryAuthSource(query)
     const rollback = rollbackOption(query)
     const { control, view, wholeView, parts } = await request.access.manager()
     const warnings = [
       ...parts.flatMap((part) => part.updateWarnings?.(wholeView, spec) ?? []),
-      ...serviceReachWarnings(view, spec),
+      ...findServiceReachWarnings(view, spec),
     ]
     await control.updateService({
       id: request.params.id,

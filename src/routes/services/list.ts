@@ -14,7 +14,7 @@ import { encodeService, encodeServiceWithStatus, type ServiceStatus } from '../c
 import { sendList } from '../http/response.js'
 import { Filters } from '../../model/filters.js'
 import { WholeLists } from '../http/whole-list.js'
-import { strictBoolean } from '../http/query.js'
+import { parseStrictBoolean } from '../http/query.js'
 import type { serviceOperations } from '../schema/services.js'
 import type { RequestOf } from '../serve.js'
 import { stackLabel } from '../../model/stacks/stack.js'
@@ -30,7 +30,7 @@ export async function listServices(
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const filters = Filters.parse(query, filterKeys)
-  const withStatus = !isOlderThan(apiVersion, statusSince) && strictBoolean(query, 'status')
+  const withStatus = !isOlderThan(apiVersion, statusSince) && parseStrictBoolean(query, 'status')
   const { view } = await access.read()
   const stack = findStackFilter(filters)
   const services = stack === undefined ? view.services.list() : view.services.by('stack', stack)

@@ -13,7 +13,7 @@ import {
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 import type { RouteContext } from '../context.js'
-import { lenientBoolean, timestampNs } from '../http/query.js'
+import { parseLenientBoolean, parseTimestampNs } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { LogEncoder } from './log-encoder.js'
 import type { serviceOperations } from '../schema/services.js'
@@ -43,19 +43,19 @@ export async function streamLogs(
   find: (view: View) => LogTarget,
 ): Promise<FastifyReply> {
   const { query } = request
-  const stdout = lenientBoolean(query, 'stdout')
-  const stderr = lenientBoolean(query, 'stderr')
+  const stdout = parseLenientBoolean(query, 'stdout')
+  const stderr = parseLenientBoolean(query, 'stderr')
   if (!stdout && !stderr) {
     throw badRequest("must specify at least one of 'stdout' or 'stderr'")
   }
   const manager = await request.access.manager()
   const target = find(manager.view)
   const options = { ...logOptions(query), stdout, stderr }
-  const wantsLines = lenientBoolean(query, 'wholeLines')
+  const wantsLines = parseLenientBoolean(query, 'wholeLines')
   const framed = !hasTerminal(target) || wantsLines
   const encoder = new LogEncoder({
-    timestamps: lenientBoolean(query, 'timestamps'),
-    details: lenientBoolean(query, 'details'),
+    timestamps: parseLenientBoolean(query, 'timestamps'),
+    details: parseLenientBoolean(query, 'details'),
     framed,
   })
   const contentType =
@@ -70,7 +70,7 @@ export async function streamLogs(
       // Report unavailable nodes on stderr, but not in a raw TTY stream, where it would look like the task's output.
       if (framed && stderr && absent.length > 0) {
         const notices = absent.map((location) => absenceNotice(env, manager.view, location))
-        const streamNumber = lenientBoolean(query, 'noticeStream') ? noticeStream : undefined
+        const streamNumber = parseLenientBoolean(query, 'noticeStream') ? noticeStream : undefined
         await stream.write(encoder.encode(notices, streamNumber))
       }
       await stream.write(encoder.encode(messages))
@@ -108,9 +108,9 @@ const latestSinceMs = 9.2e12
 
 function logOptions(query: LogQuery): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail'> {
   const tail = query.tail ?? ''
-  const sinceNs = timestampNs({ since: query.since }, 'since', 'invalid value for "since"')
+  const sinceNs = parseTimestampNs({ since: query.since }, 'since', 'invalid value for "since"')
   return {
-    follow: lenientBoolean(query, 'follow'),
+    follow: parseLenientBoolean(query, 'follow'),
     ...(sinceNs !== undefined && sinceNs > 0n && { sinceMs: Math.min(Number(sinceNs) / 1e6, latestSinceMs) }),
     ...(tail !== '' && tail !== 'all' && { tail: parseTail(tail) }),
   }

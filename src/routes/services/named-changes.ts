@@ -16,15 +16,15 @@ export interface PlannedRelease {
 
 const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
 
-/** Like `specChanges`, but gives networks their names, and says which release each image comes from. */
-export function namedChanges(
+/** Like `listSpecChanges`, but gives networks their names, and says which release each image comes from. */
+export function listNamedChanges(
   view: View,
   before: ServiceSpec,
   after: ServiceSpec,
   planned?: PlannedRelease,
 ): readonly SpecChange[] {
   const changes: SpecChange[] = []
-  for (const change of specChanges(before, after)) {
+  for (const change of listSpecChanges(before, after)) {
     if (change.path === 'TaskTemplate.Networks') {
       const sent = planned?.services.find(({ Name }) => Name === after.Name)
       const oldNetworks = nameNetworks(view, before)
@@ -74,7 +74,7 @@ function describePlannedRelease(planned: PlannedRelease | undefined) {
  * Returns the fields that differ between two specs, sorted by path. Lists are compared as a whole. The exception is the
  * environment, which is compared by variable and whose values are never shown.
  */
-export function specChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
+export function listSpecChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
   const oldLeaves = new Map(listLeaves(before))
   const newLeaves = new Map(listLeaves(after))
   const paths = new Set([...oldLeaves.keys(), ...newLeaves.keys()])

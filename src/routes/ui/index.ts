@@ -36,7 +36,7 @@ const types: Readonly<Record<string, string>> = {
 }
 
 /** Serves the dashboard. Every path under `/ui` that is not an asset returns the page, which does its own routing. */
-export function uiRoutes(app: FastifyInstance, { mode, directory }: UiOptions): void {
+export function registerUiRoutes(app: FastifyInstance, { mode, directory }: UiOptions): void {
   let read: Page | undefined
   const page = () => {
     try {

@@ -5,7 +5,7 @@ import { listAttempts, findAttempt } from '../../manager/policy/deployments.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import type { View } from '../../store/store.js'
 import type { ManagerReader } from '../backend.js'
-import { stackNames, summariseStack, toDeployment } from '../convert/deployment.js'
+import { listStackNames, summariseStack, toDeployment } from '../convert/deployment.js'
 import { stringifyExact } from '../convert/json.js'
 import { toNetworkInspect, toSummary } from '../convert/network.js'
 import { encodeNode } from '../convert/node.js'
@@ -71,7 +71,7 @@ export async function* changeLines(
   }
   const isFailing = (name: string) => readStack(manager, name)?.state === 'failing'
   /** These stacks can recover without a commit, once their tasks have stayed up. */
-  const failing = new Set(stackNames(manager.view).filter(isFailing))
+  const failing = new Set(listStackNames(manager.view).filter(isFailing))
   const encode = (changed: Changed) => {
     if (changed.table === 'stacks' && isFailing(changed.id)) failing.add(changed.id)
     return encodeChange(manager, changed)
@@ -107,7 +107,7 @@ const readStack = (manager: ManagerReader, name: string) =>
 function createVisibilityFilter(view: View): (changed: Changed) => boolean {
   const tables = Object.keys(kinds) as WatchedTable[]
   const listIds = (table: WatchedTable) => {
-    if (table === 'stacks') return stackNames(view)
+    if (table === 'stacks') return listStackNames(view)
     const objects = table === 'deployments' ? view[table].list().flatMap(listAttempts) : view[table].list()
     return objects.map(({ id }) => id)
   }

@@ -1,7 +1,7 @@
 import type { Operation, RouteDefinition, ApiRole } from '../../../src/routes/schema/operation.js'
 import { execSocket, watchOperation } from '../../../src/routes/schema/watch.js'
 import { routerPath } from '../../../src/routes/serve.js'
-import { uiRoutes } from '../../../src/routes/ui/index.js'
+import { registerUiRoutes } from '../../../src/routes/ui/index.js'
 import { testApp } from '../../unit/routes/fake-backend.js'
 import { allFeatures } from '../features.js'
 
@@ -14,7 +14,7 @@ async function collect(): Promise<ReadonlyMap<string, RouteDefinition | Operatio
     if (config?.definition === undefined) throw new Error(`${url} has no definition: register it with serve`)
     routes.set(`${String(method)} ${url}`, config.definition)
   })
-  uiRoutes(app, { mode: 'full', directory: '' })
+  registerUiRoutes(app, { mode: 'full', directory: '' })
   await app.ready()
   await app.close()
   return routes

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatHistory } from '../../../src/cli/change-text.js'
 import type { History } from '../../../src/routes/schema/types.js'
-import { specChanges } from '../../../src/routes/services/named-changes.js'
+import { listSpecChanges } from '../../../src/routes/services/named-changes.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 function spec(tag: string, env: readonly string[] = []): object {
@@ -83,8 +83,8 @@ test('differences name the field, and hide the values of environment variables',
     Labels: {},
     TaskTemplate: { ContainerSpec: { Args: ['a', 'b'], Env: ['Q=secret'] }, ForceUpdate: 1 },
   }
-  assert.deepEqual(specChanges(before, before), [])
-  assert.deepEqual(specChanges(before, after), [
+  assert.deepEqual(listSpecChanges(before, before), [])
+  assert.deepEqual(listSpecChanges(before, after), [
     { path: 'Labels[a.b]', before: 'x' },
     { path: 'TaskTemplate.ContainerSpec.Args', before: ['a'], after: ['a', 'b'] },
     { path: 'TaskTemplate.ContainerSpec.Env[P]', before: '(hidden)' },

@@ -6,11 +6,11 @@ import { Filters } from '../../../src/model/filters.js'
 import { httpStatus } from '../../../src/routes/http/errors.js'
 import { stringifyExact } from '../../../src/routes/convert/json.js'
 import {
-  lenientBoolean,
-  objectVersion,
+  parseLenientBoolean,
+  parseObjectVersion,
   parseQuery,
   rotateFlag,
-  strictBoolean,
+  parseStrictBoolean,
 } from '../../../src/routes/http/query.js'
 import { splitVersion } from '../../../src/routes/http/versions.js'
 
@@ -40,20 +40,20 @@ describe('query parameters', () => {
 
   test('lenient booleans are true unless plainly false', () => {
     for (const value of ['', '0', 'no', 'False', 'NONE']) {
-      assert.equal(lenientBoolean({ force: value }, 'force'), false, value)
+      assert.equal(parseLenientBoolean({ force: value }, 'force'), false, value)
     }
-    for (const value of ['1', 'yes', 'zz']) assert.equal(lenientBoolean({ force: value }, 'force'), true)
-    assert.equal(lenientBoolean({ force: undefined }, 'force'), false)
+    for (const value of ['1', 'yes', 'zz']) assert.equal(parseLenientBoolean({ force: value }, 'force'), true)
+    assert.equal(parseLenientBoolean({ force: undefined }, 'force'), false)
   })
 
   test('strict booleans accept the same values as Go', () => {
     for (const value of ['1', 't', 'T', 'TRUE', 'true', 'True']) {
-      assert.equal(strictBoolean({ status: value }, 'status'), true)
+      assert.equal(parseStrictBoolean({ status: value }, 'status'), true)
     }
     for (const value of ['0', 'f', 'F', 'FALSE', 'false', 'False', '']) {
-      assert.equal(strictBoolean({ status: value }, 'status'), false)
+      assert.equal(parseStrictBoolean({ status: value }, 'status'), false)
     }
-    assert.throws(() => strictBoolean({ status: 'zz' }, 'status'), {
+    assert.throws(() => parseStrictBoolean({ status: 'zz' }, 'status'), {
       message: 'invalid value for status: zz: strconv.ParseBool: parsing "zz": invalid syntax',
     })
     assert.throws(() => rotateFlag({ rotateWorkerToken: 'maybe' }, 'rotateWorkerToken'), {
@@ -62,14 +62,14 @@ describe('query parameters', () => {
   })
 
   test('versions of objects are uint64', () => {
-    assert.equal(objectVersion({ version: '12' }, 'service'), 12)
+    assert.equal(parseObjectVersion({ version: '12' }, 'service'), 12)
     for (const [value, fault] of [
       ['', 'parsing "": invalid syntax'],
       ['abc', 'parsing "abc": invalid syntax'],
       ['-1', 'parsing "-1": invalid syntax'],
       ['18446744073709551616', 'parsing "18446744073709551616": value out of range'],
     ] as const) {
-      assert.throws(() => objectVersion({ version: value }, 'node'), {
+      assert.throws(() => parseObjectVersion({ version: value }, 'node'), {
         message: `invalid node version '${value}': strconv.ParseUint: ${fault}`,
       })
     }

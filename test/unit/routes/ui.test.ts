@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import Fastify from 'fastify'
-import { uiRoutes, type UiMode } from '../../../src/routes/ui/index.js'
+import { registerUiRoutes, type UiMode } from '../../../src/routes/ui/index.js'
 
 function serve(t: TestContext, mode: UiMode) {
   const directory = mkdtempSync(join(tmpdir(), 'skep-ui-'))
@@ -14,7 +14,7 @@ function serve(t: TestContext, mode: UiMode) {
   writeFileSync(join(directory, 'main-1.js.gz'), gzipSync('run()'))
   const app = Fastify()
   t.after(() => app.close())
-  uiRoutes(app, { mode, directory })
+  registerUiRoutes(app, { mode, directory })
   return app
 }
 
