@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { changesBetween, differences } from '../../src/worker/dataplane/apply/compare.js'
+import { changesBetween, listDifferences } from '../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../src/worker/dataplane/apply/entries.js'
 import { hostKernel as kernel } from '../../src/worker/dataplane/apply/host-kernel.js'
 import { changeAll, readKernel } from '../../src/worker/dataplane/apply/kernel.js'
@@ -89,7 +89,7 @@ for (const local of ['10.200.0.2', 'fd77::2']) {
     const expected = shown()
     assert.match(expected, /10\.0\.3\.69 via 240\.0\.0\.2/)
     sh('ip -n n route add blackhole 10.9.0.0/16; ip -n n route add blackhole fd09::/16')
-    assert.deepEqual(differences(await read(), desired), [])
+    assert.deepEqual(listDifferences(await read(), desired), [])
     sh('ip -n n link del vx0; ip netns del n; ip netns add n')
 
     const { prepare, newLinks, add } = changesBetween(await read(), desired)
@@ -101,7 +101,7 @@ for (const local of ['10.200.0.2', 'fd77::2']) {
     const { links, sysctls } = planOf(local)
     const bare = desiredEntries({ ...emptyNamespace, links, sysctls })
     await changeAll(kernel, 'n', changesBetween(desired, bare).remove)
-    assert.deepEqual(differences(await read(), bare), [])
+    assert.deepEqual(listDifferences(await read(), bare), [])
     sh('ip -n n link del vx0; ip netns del n')
   })
 }

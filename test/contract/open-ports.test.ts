@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, mock, suite, test } from 'node:test'
-import { isOnLoopback, listeningSockets } from '../../src/worker/dataplane/ports/listening-sockets.js'
+import { isOnLoopback, listListeningSockets } from '../../src/worker/dataplane/ports/listening-sockets.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { untilListening } from '../../src/worker/executor/dockerd/listening.js'
@@ -117,7 +117,7 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   test('include both IP families, but not those on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))
-    const sockets = listeningSockets(`/proc/${machine.initPid}/ns/net`)
+    const sockets = listListeningSockets(`/proc/${machine.initPid}/ns/net`)
     const ports = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
     assert.deepEqual(ports.sort(), ['tcp/443', 'tcp/444', 'tcp/80', 'udp/53'])
     assert.deepEqual(

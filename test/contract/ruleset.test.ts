@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HostCommandRunner } from '../../src/worker/dataplane/apply/command-runner.js'
 import { Ruleset } from '../../src/worker/dataplane/apply/ruleset.js'
-import { broadcastRules } from '../../src/worker/dataplane/plan/broadcast.js'
+import { buildBroadcastRules } from '../../src/worker/dataplane/plan/broadcast.js'
 import { nftSet } from '../../src/worker/dataplane/plan/nft.js'
-import { sampleRules } from '../../src/worker/dataplane/plan/sample-rules.js'
+import { buildSampleRules } from '../../src/worker/dataplane/plan/sample-rules.js'
 import { silentLog } from '../../src/env/log.js'
 import { written } from '../lib/fakes/log-fields.js'
 import { needs } from '../lib/needs.js'
@@ -31,7 +31,7 @@ test('nft deletes and adds elements of every type, on a host with its own timeou
     '-c',
     'modprobe -q nf_conntrack; sysctl -w net.netfilter.nf_conntrack_tcp_timeout_close_wait=7',
   ])
-  for (const sample of sampleRules({ ipv6: true, idleTimeouts: true })) {
+  for (const sample of buildSampleRules({ ipv6: true, idleTimeouts: true })) {
     const full = `${sample}${nftSet('sk_names', 'ifname', ['"skg1"', '"skg2"'])}`
     await loadEach(new Ruleset(undefined, programs, log), [
       full,
@@ -43,7 +43,7 @@ test('nft deletes and adds elements of every type, on a host with its own timeou
 
 test('the broadcast rules follow the containers', { skip }, async () => {
   const rules = (...lasts: readonly number[]) =>
-    broadcastRules(lasts.map((last) => ({ device: `sko${last}`, addresses: [`10.0.2.${last}`] })))
+    buildBroadcastRules(lasts.map((last) => ({ device: `sko${last}`, addresses: [`10.0.2.${last}`] })))
   const ruleset = new Ruleset(undefined, programs, log, 'ip skep')
   ruleset.assumeEmpty()
   await loadEach(ruleset, ['', rules(1, 2), rules(1, 2, 3), rules(1, 3), '', rules(1, 4)])

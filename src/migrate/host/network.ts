@@ -9,7 +9,7 @@ import { FindingSchema } from '../../routes/schema/doctor.js'
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import { HostCommandRunner } from '../../worker/dataplane/apply/command-runner.js'
 import type { Verdict } from '../../worker/doctor/finding.js'
-import { nodeProbe } from '../../worker/doctor/packets/plan.js'
+import { buildNodeProbe } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
 import { Prober } from '../../worker/doctor/packets/prober.js'
 import { goalChecks, toVerdict } from '../../worker/doctor/packets/verdicts.js'
@@ -87,7 +87,7 @@ async function planOverlayProbes(dockerd: DockerApi, networkId: string): Promise
   const tasksByNode = groupBy(remoteTasks, ({ Info }) => Info?.['Host IP'] ?? '')
   return [...tasksByNode].flatMap(([nodeId, nodeTasks]) => {
     const addresses = nodeTasks.map(({ EndpointIP }) => EndpointIP)
-    return nodeProbe(`${nodeId} in network ${Name}`, namespace, addresses, { nodeId })
+    return buildNodeProbe(`${nodeId} in network ${Name}`, namespace, addresses, { nodeId })
   })
 }
 

@@ -3,7 +3,7 @@ import { addressOption, driverName, driverOptions, taskOption } from '../../work
 import type { NetworkCreateBody } from '../../worker/engine/types.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { dataPathNetwork } from '../../model/networks/data-path-network.js'
-import { overlayNetworks } from '../../worker/executor/task-networks.js'
+import { listOverlayNetworks } from '../../worker/executor/task-networks.js'
 
 /** Marks an engine network that was created for one image build. The value is the build's name, `skep-build-ID`. */
 export const buildLabel = 'skep.build'
@@ -15,7 +15,7 @@ export const buildLabel = 'skep.build'
  * @returns undefined unless the attachment is in an overlay network. In other networks, the engine assigns addresses.
  */
 export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCreateBody | undefined {
-  const [overlay] = overlayNetworks(attachment)
+  const [overlay] = listOverlayNetworks(attachment)
   if (overlay === undefined) return undefined
   const endpoint = {
     [taskOption]: attachment.id,

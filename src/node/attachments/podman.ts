@@ -1,5 +1,5 @@
 import type { CreateBody, PortBinding } from '../../worker/engine/types.js'
-import { portsOfBindings } from '../../worker/executor/container-config.js'
+import { listPortsOfBindings } from '../../worker/executor/container-config.js'
 import type { AssignedTask, NetworkPlan } from '../../worker/executor/interface.js'
 import { badRequest } from '../../model/errors.js'
 import type { SplitEndpoints } from './create-body.js'
@@ -60,7 +60,7 @@ export function namespaceTask(
   return {
     ...attachment,
     id: namespaceId ?? attachment.id,
-    endpoint: { spec: {}, ports: portsOfBindings(host.PortBindings), virtualIPs: [] },
+    endpoint: { spec: {}, ports: listPortsOfBindings(host.PortBindings), virtualIPs: [] },
   }
 }
 

@@ -29,7 +29,7 @@ import { DiskMonitor, type OwnDisk } from './disk/monitor.js'
 import { watchEngine, type EngineWatchListener } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesCache, type NetworkConsumer } from './network-tables.js'
-import { overlapFacts } from './overlap-facts.js'
+import { collectOverlapFacts } from './overlap-facts.js'
 import type { WorkerPart } from './part.js'
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
@@ -452,7 +452,7 @@ export class Agent {
         return null
       }),
       handle(overlapCall, ({ taskId }, { signal }) =>
-        overlapFacts(worker().meter, [...this.tasks], taskId, signal),
+        collectOverlapFacts(worker().meter, [...this.tasks], taskId, signal),
       ),
     ]
   }

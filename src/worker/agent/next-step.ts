@@ -24,7 +24,7 @@ const idle: Step = { kind: 'idle' }
  *
  * Behaviour: moby/swarmkit agent/exec/controller.go, Do.
  */
-export function nextStep(observed: TaskState, desired: TaskState): Step {
+export function planNextStep(observed: TaskState, desired: TaskState): Step {
   if (desired >= TaskState.Shutdown) {
     if (observed >= TaskState.Complete) return idle
     return { kind: 'act', action: 'shutdown', state: TaskState.Shutdown, message: 'shutdown' }
@@ -54,7 +54,7 @@ export function nextStep(observed: TaskState, desired: TaskState): Step {
 
 /** Whether the observed state is transient, so that the next state normally follows soon. */
 export function isTransientState(observed: TaskState, desired: TaskState): boolean {
-  return observed < TaskState.Running && nextStep(observed, desired).kind !== 'idle'
+  return observed < TaskState.Running && planNextStep(observed, desired).kind !== 'idle'
 }
 
 /** Returns the state that a task enters when a step fails permanently. */

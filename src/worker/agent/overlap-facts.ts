@@ -4,7 +4,7 @@ import { measurable, type Meter } from '../executor/meter.js'
 import type { TaskManager } from './task-manager.js'
 
 /** Answers `overlapCall`. @param managers those of all tasks on this node. */
-export async function overlapFacts(
+export async function collectOverlapFacts(
   meter: Meter,
   managers: readonly TaskManager[],
   taskId: string,

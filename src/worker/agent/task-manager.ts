@@ -24,7 +24,7 @@ import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataChecker } from '../data/checker.js'
 import { HealthTimer } from './health-timer.js'
 import { ListeningWatch } from './listening.js'
-import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
+import { failedState, isTransientState, isSameStep, planNextStep, type Step } from './next-step.js'
 
 type Act = Extract<Step, { readonly kind: 'act' }>
 
@@ -311,7 +311,7 @@ export class TaskManager {
   }
 
   #nextStep(): Step {
-    return nextStep(this.#status.state, this.#task.desiredState)
+    return planNextStep(this.#status.state, this.#task.desiredState)
   }
 
   async #run(): Promise<void> {

@@ -46,8 +46,8 @@ import {
   toClaim,
   collide,
   haveMoved,
-  meshAddresses,
-  stalledProxies,
+  listMeshAddresses,
+  listStalledProxies,
   type HeldPorts,
   type PublishedPort,
 } from './plan/published.js'
@@ -55,7 +55,7 @@ import { HeldRecordSchema, PortBinder } from './ports/binder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
 import { KeptPorts } from './ports/kept-ports.js'
-import { sourceAddresses } from './ports/local-addresses.js'
+import { listSourceAddresses } from './ports/local-addresses.js'
 import { DataPathNetworkSchema } from './attach/network-records.js'
 import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
@@ -378,11 +378,11 @@ export class KernelDataPath implements DataPath {
   async #resetStalledProxies(before: NetworkTable | undefined, now: NetworkTable | undefined): Promise<void> {
     const { gateway } = this
     if (before === undefined || now === undefined || before === now || gateway === undefined) return
-    const addresses = stalledProxies(before, now).flatMap((proxy) => {
+    const addresses = listStalledProxies(before, now).flatMap((proxy) => {
       const local = listGatewayEndpoints(this.endpoints(), this.#networks, gateway).find(
         ({ taskId }) => taskId === proxy.id,
       )
-      return local?.addresses ?? meshAddresses(now.network, proxy, this.#hasIpv6Mesh)
+      return local?.addresses ?? listMeshAddresses(now.network, proxy, this.#hasIpv6Mesh)
     })
     if (addresses.length > 0)
       await resetConnections(this.#kernel, getNamespaceName(gatewayNetworkId), isOneOf(addresses))
@@ -397,7 +397,7 @@ export class KernelDataPath implements DataPath {
       const isOpen = network.ingress ? this.gateway !== undefined : this.#networks.has(id)
       if (behind.length === 0 || !isOpen) continue
       const listAddresses = (endpoint: DataPathEndpoint) =>
-        network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
+        network.ingress ? listMeshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
       const name = getNamespaceName(network.ingress ? gatewayNetworkId : id)
       await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(listAddresses)))
       // Reset only the connections to proxies. A browser would hang on its one connection, while others may survive a
@@ -700,7 +700,7 @@ export class KernelDataPath implements DataPath {
       const encryption = (next ?? this.#tables)?.encryption
       this.#underlay = encryption === undefined ? underlay : { ...underlay, encryption }
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
-      this.#sources = sourceAddresses()
+      this.#sources = listSourceAddresses()
       this.#lastQuery = query
       this.#reservation = undefined
       this.#tables = next ?? this.#tables

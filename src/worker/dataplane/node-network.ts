@@ -20,7 +20,7 @@ import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probePeer } from './peers/probe.js'
 import { ingressTable } from './plan/mesh.js'
-import { hostListeners, listenersInTheWay, mayListenOn } from './ports/host-listeners.js'
+import { hostListeners, listListenersInTheWay, mayListenOn } from './ports/host-listeners.js'
 
 /** This host cannot carry traffic between nodes, so its networks stay local to it. */
 class NoDataPathError extends Error {
@@ -112,7 +112,7 @@ export class NodeNetwork {
         isContainer: true,
       }))
     const listeners = (await mayListenOn(hostKernel, wanted)) ? await hostListeners(hostKernel) : []
-    return listenersInTheWay(wanted, [...listeners, ...held], networkInterfaces())
+    return listListenersInTheWay(wanted, [...listeners, ...held], networkInterfaces())
   }
 
   /** Applies the network state that the managers sent. Resolves when it is in effect. */

@@ -3,7 +3,7 @@ import { Namespace, type Applied } from './apply/namespace.js'
 import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/command-runner.js'
 import type { StaleConnections } from './apply/stale-connections.js'
-import { ourNamespaces } from './apply/vxlan-owner.js'
+import { listOurNamespaces } from './apply/vxlan-owner.js'
 import { getNamespaceName, type Drift } from './interface.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
@@ -169,7 +169,7 @@ export class Parts {
   /** Removes the network namespaces that a previous skepd process left behind and that are no longer in use. */
   async removeOthers(): Promise<void> {
     const known = this.#names()
-    for (const name of ourNamespaces()) {
+    for (const name of listOurNamespaces()) {
       if (!known.has(name)) await new Namespace(name, this.#kernel, this.#env.log).remove()
     }
   }

@@ -45,7 +45,7 @@ export async function removeSwarmDirectory(
  * containerd's content store, even with its classic image store. Podman has them beside the image.
  * @param digest and `imageId` in the form `sha256:…`.
  */
-export function manifestPaths(
+export function listManifestPaths(
   files: Pick<Files, 'read'>,
   { DockerRootDir: root = '', Driver = '' }: Pick<EngineInfo, 'DockerRootDir' | 'Driver'>,
   imageId: string,

@@ -50,7 +50,7 @@ export function requireContainerSpec(
  * Builds the create request for a task's container.
  * @throws {TaskError} if the spec is invalid, regardless of which container engine runs it.
  */
-export function containerConfig(
+export function buildContainerConfig(
   task: AssignedTask,
   dependencies: Dependencies,
   files: readonly FileMount[] = [],
@@ -63,7 +63,7 @@ export function containerConfig(
     ),
   )
   const spec = withClusterVolumes(expanded, task, dependencies)
-  const ports = hostPorts(task)
+  const ports = listHostPorts(task)
   const hasCommand = (spec.Command ?? []).length > 0
   const host = hostConfig(task, spec, ports, files)
   const { NetworkingConfig, ownAddress, ...hostPart } = network
@@ -222,12 +222,12 @@ function genericResourceEnv(assigned: readonly GenericResource[]): readonly stri
 }
 
 /** The ports that the task publishes on its own node. */
-export function hostPorts(task: Pick<AssignedTask, 'endpoint'>): readonly PortConfig[] {
+export function listHostPorts(task: Pick<AssignedTask, 'endpoint'>): readonly PortConfig[] {
   return (task.endpoint?.ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
 }
 
 /** Converts bindings such as `{ '80/tcp': [{ HostPort: '8080' }] }` to host-mode ports. Port 0 means any free port. */
-export function portsOfBindings(
+export function listPortsOfBindings(
   all: Readonly<Record<string, readonly PortBinding[] | null>>,
 ): readonly PortConfig[] {
   return Object.entries(all).flatMap(([key, bindings]) => {

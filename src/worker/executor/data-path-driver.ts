@@ -15,7 +15,7 @@ import type { AssignedTask } from './interface.js'
 import {
   hasEngineRoute,
   isPublished,
-  overlayNetworks,
+  listOverlayNetworks,
   unlistedNetwork,
   type OverlayDriver,
 } from './task-networks.js'
@@ -35,7 +35,7 @@ export const dataPathDriver: OverlayDriver = {
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
   endpoint(task, attachment) {
-    const servers = userDnsServers(task)
+    const servers = listUserDnsServers(task)
     return {
       DriverOpts: {
         [taskOption]: task.id,
@@ -77,7 +77,7 @@ export function isIsolated(
   task: Pick<AssignedTask, 'id' | 'networks'>,
   dataPath: Pick<DataPath, 'description' | 'endpoints'>,
 ): boolean {
-  const networks = overlayNetworks(task)
+  const networks = listOverlayNetworks(task)
   if (networks.length === 0 && !isPublished(task)) return false
   const { problem, publicKey } = dataPath.description
   const needsKey = networks.some(({ network }) => dataPathNetwork(network).encrypted)
@@ -86,5 +86,5 @@ export function isIsolated(
 }
 
 /** The task's own DNS servers, which resolve the names that the swarm does not know. */
-export const userDnsServers = (task: Pick<AssignedTask, 'spec'>): readonly string[] =>
+export const listUserDnsServers = (task: Pick<AssignedTask, 'spec'>): readonly string[] =>
   task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? []

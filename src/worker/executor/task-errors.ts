@@ -31,13 +31,13 @@ function shortenOutput(output: string | null | undefined): string {
 }
 
 /** Quotes a health check's output, to follow an error. Returns nothing if there is no output. */
-export function lastCheckText(output: string | null | undefined): string {
+export function formatLastCheck(output: string | null | undefined): string {
   const end = shortenOutput(output)
   return end === '' ? '' : ` (last check: ${end})`
 }
 
 /** Returns the status message of a starting task whose health check has just failed. */
-export function failingCheckText(output: string): string {
+export function formatFailingCheck(output: string): string {
   return `last check: ${shortenOutput(output) || 'failed without output'}`
 }
 
@@ -59,7 +59,7 @@ export function outOfMemoryError(exitCode: number, limitBytes = 0): TaskError | 
 /**
  * A container that was stopped for being unhealthy counts as failed even if it exits with 0. Docker differs: it marks
  * the task as complete, so the `on-failure` restart policy does not replace it.
- * @param lastCheck from `lastCheckText`.
+ * @param lastCheck from `formatLastCheck`.
  */
 export function unhealthyError(exitCode: number, lastCheck = ''): TaskError {
   const cause = unhealthyText + lastCheck

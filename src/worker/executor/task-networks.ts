@@ -43,7 +43,7 @@ export const bridgeDriver: OverlayDriver = {
 }
 
 /** Returns the task's overlay networks, excluding the ingress network. */
-export function overlayNetworks(task: Pick<AssignedTask, 'networks'>): readonly AssignedNetwork[] {
+export function listOverlayNetworks(task: Pick<AssignedTask, 'networks'>): readonly AssignedNetwork[] {
   return task.networks.filter(
     ({ network: { spec, driverState } }) =>
       (driverState?.name ?? spec.Driver) === 'overlay' &&
@@ -77,7 +77,7 @@ export function isPublished({ networks }: Pick<AssignedTask, 'networks'>): boole
 
 /** True if a network of the engine's own, such as `bridge` or a macvlan, gives the task its default route. */
 export function hasEngineRoute(task: Pick<AssignedTask, 'networks'>): boolean {
-  const overlays = overlayNetworks(task)
+  const overlays = listOverlayNetworks(task)
   return task.networks.some(
     (attachment) =>
       !overlays.includes(attachment) &&

@@ -5,7 +5,7 @@ import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { hasCompleted, isActiveTask } from '../../../src/model/tasks/task-predicates.js'
 import { hasEnded } from '../../../src/model/volumes/volume-move.js'
 import { simulatedNetwork } from '../../../src/worker/agent/index.js'
-import { ingressPorts, meshAddresses } from '../../../src/worker/dataplane/plan/published.js'
+import { listIngressPorts, listMeshAddresses } from '../../../src/worker/dataplane/plan/published.js'
 import { taskIdLabel } from '../../../src/worker/executor/container-config.js'
 import { SimulatedBucket } from '../cluster/bucket.js'
 import type { Cluster } from '../cluster/cluster.js'
@@ -127,11 +127,11 @@ export class Shop {
     if (tables === undefined || ingress === undefined) return []
     const nodes = new Map([...tables.nodes].map(([id, { simulated: _simulated, ...node }]) => [id, node]))
     const outsider = { nodeId: undefined, gatewayEndpoints: [], router: '', ipv6: false }
-    const ports = ingressPorts({ ...outsider, ingress, nodes, silent: new Set() })
+    const ports = listIngressPorts({ ...outsider, ingress, nodes, silent: new Set() })
     const { targets = [], ownPorts, targetPort } = ports.find(({ port }) => port === publishedPort) ?? {}
     return this.running('web').flatMap(({ spec }) => {
       const endpoint = ingress.endpoints.get(spec.labels[taskIdLabel] ?? '')
-      const [address = ''] = endpoint ? meshAddresses(ingress.network, endpoint, false) : []
+      const [address = ''] = endpoint ? listMeshAddresses(ingress.network, endpoint, false) : []
       const listens = spec.labels['port'] === String(ownPorts?.get(address) ?? targetPort)
       return targets.includes(address) && listens ? spec.image : []
     })

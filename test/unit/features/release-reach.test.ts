@@ -9,7 +9,11 @@ import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { newTask } from '../../../src/manager/orchestrator/task.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { haveMoved, ingressPorts, meshAddresses } from '../../../src/worker/dataplane/plan/published.js'
+import {
+  haveMoved,
+  listIngressPorts,
+  listMeshAddresses,
+} from '../../../src/worker/dataplane/plan/published.js'
 import { settle } from '../../lib/fakes/simulated-env.js'
 import { aSpec, Fixture } from '../manager/control/fixture.js'
 import { listAccessRuleIds } from '../../../src/model/services/sites.js'
@@ -74,10 +78,10 @@ async function aService(first: ServiceSpec) {
     }
     // The plan caches by identity, and the index changes its table in place.
     const { network, endpoints, services } = ingress
-    return ingressPorts({ ...input, ingress: { network, endpoints, services } }).map((port) => ({
+    return listIngressPorts({ ...input, ingress: { network, endpoints, services } }).map((port) => ({
       ...port,
       tasks: [...endpoints.values()]
-        .filter((one) => port.targets.includes(meshAddresses(network, one, false)[0] ?? ''))
+        .filter((one) => port.targets.includes(listMeshAddresses(network, one, false)[0] ?? ''))
         .map(({ id }) => id),
     }))
   }

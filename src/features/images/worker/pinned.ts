@@ -7,7 +7,7 @@ import { listManifests, hashImageName } from '../../../model/images/pinned-image
 import { formatProgress } from '../../../model/images/pull-progress.js'
 import { formatBytes } from '../../../model/text/units.js'
 import { maxOfferedManifests, type ImageOffer, type RequestState } from '../calls.js'
-import { manifestPaths } from '../../../worker/engine/directories.js'
+import { listManifestPaths } from '../../../worker/engine/directories.js'
 import type { EngineImages, ListedImage } from './engine-images.js'
 import { maxManifestBytes } from './manifest.js'
 
@@ -54,7 +54,7 @@ export async function buildOffer(
   if (image === undefined) return null
   const info = await images.info()
   const read = (digest: string | undefined): Buffer[] =>
-    (digest === undefined ? [] : manifestPaths(files, info, image.id, digest))
+    (digest === undefined ? [] : listManifestPaths(files, info, image.id, digest))
       .filter((path) => (sizeIfVisible(files, path) ?? Infinity) <= maxManifestBytes)
       .slice(0, 1)
       .map((path) => Buffer.from(files.read(path) ?? ''))

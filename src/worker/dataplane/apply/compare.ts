@@ -83,7 +83,7 @@ export const pickAdditions = (changes: Changes): Changes => ({
 })
 
 /** Returns one line per difference, such as `missing route 10.0.2.12/32 table main via 240.0.0.2 dev vx0 onlink`. */
-export function differences(actual: Entries, desired: Entries): readonly string[] {
+export function listDifferences(actual: Entries, desired: Entries): readonly string[] {
   return Object.entries(compare(actual, desired))
     .flatMap(([state, entries]) => entries.map((entry) => ({ state, entry })))
     .sort((a, b) => byKind(a.entry, b.entry))

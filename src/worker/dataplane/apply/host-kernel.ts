@@ -14,7 +14,7 @@ import {
 } from '../netlink/conntrack.js'
 import { AF_INET, AF_INET6, SOCK_RAW_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import {
-  operationText,
+  formatOperation,
   ownProtocol,
   sysctlEntry,
   type Link,
@@ -77,7 +77,7 @@ class HostKernel extends HostCommandRunner implements Kernel {
   async change(namespace: string | undefined, operations: readonly KernelOperation[]) {
     const failures = new Map<KernelOperation, KernelError>()
     const fail = (operation: KernelOperation, error: unknown) =>
-      failures.set(operation, new KernelError(operationText(operation), error))
+      failures.set(operation, new KernelError(formatOperation(operation), error))
     const requests = operations.filter(({ entry }) => entry?.kind !== 'sysctl')
     if (requests.length > 0)
       await this.#withSocket(namespace, 'change the network', (socket) => sendAll(socket, requests, fail))

@@ -3,7 +3,7 @@ import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
 import { sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import { pickAdditions, differences, withoutDevices, type Changes } from './compare.js'
+import { pickAdditions, listDifferences, withoutDevices, type Changes } from './compare.js'
 import { desiredEntries, indexSysctls, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
@@ -189,7 +189,7 @@ export class Namespace {
       if (!known.includes(what))
         this.#log.warn({ what }, 'dataplane: left out a part that the kernel refused')
     const accepted = (entries: Entries) => refusals.without(this.#refusals.without(entries))
-    const drift = before && differences(accepted(actual), accepted(withoutDevices(before, this.#absent)))
+    const drift = before && listDifferences(accepted(actual), accepted(withoutDevices(before, this.#absent)))
     this.#refusals = refusals
     if (iptables instanceof Error) {
       // `apply` skips iptables if it knows the kernel's state, so it must not succeed before the rules were added once.
@@ -215,7 +215,7 @@ export class Namespace {
       this.#ruleDifferences(),
       desired.iptables === undefined ? [] : this.#iptables.differences(desired.iptables),
     ])
-    return [...differences(actual, entries), ...ruleset, ...iptables]
+    return [...listDifferences(actual, entries), ...ruleset, ...iptables]
   }
 
   /** Removes the namespace. In the host's namespace, removes only Skep's devices and rules. */

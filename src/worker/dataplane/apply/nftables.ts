@@ -151,7 +151,11 @@ const declaration = (text: string) =>
     .join('\n')
 
 /** Returns one line per difference, such as `missing nftables chain sk_svc-web: …`. */
-export function objectDifferences(actual: Objects, desired: Objects, table = mainTable): readonly string[] {
+export function listObjectDifferences(
+  actual: Objects,
+  desired: Objects,
+  table = mainTable,
+): readonly string[] {
   if (actual.size === 0 && desired.size > 0) return [`missing nftables table ${table}`]
   return [...new Set([...desired.keys(), ...actual.keys()])].flatMap((header) => {
     const is = actual.get(header)

@@ -2,9 +2,9 @@ import { access, readFile } from 'node:fs/promises'
 import Type, { type Static } from 'typebox'
 import { errorText } from '../../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
-import { broadcastRules } from '../plan/broadcast.js'
+import { buildBroadcastRules } from '../plan/broadcast.js'
 import { redirectSample } from '../dns/monitor/redirect.js'
-import { sampleRules } from '../plan/sample-rules.js'
+import { buildSampleRules } from '../plan/sample-rules.js'
 import { CommandError, type CommandRunner } from './command-runner.js'
 
 /** The network features of this host, found by trying them. */
@@ -49,15 +49,15 @@ const trials = {
   ipv6: 'ip link set lo up && ip -6 addr add fd00::1/128 dev lo',
   nftables6: loadRules({ ipv6: true, idleTimeouts: false }),
   timeouts: loadRules({ ipv6: false, idleTimeouts: true }),
-  broadcast: `printf %s 'table ip skep {\n${broadcastRules([{ device: 've0', addresses: ['10.0.0.2'] }])}}\n' | nft -f -`,
+  broadcast: `printf %s 'table ip skep {\n${buildBroadcastRules([{ device: 've0', addresses: ['10.0.0.2'] }])}}\n' | nft -f -`,
   rules: 'ip rule add pref 500 fwmark 1/1 table 5001 protocol 83',
   wireguard: 'ip link add wg0 type wireguard',
 }
 
-function loadRules(features: Parameters<typeof sampleRules>[0]): string {
+function loadRules(features: Parameters<typeof buildSampleRules>[0]): string {
   // Give each test its own nftables table names, because the kernel is slow to replace an existing table.
   const suffix = Object.values(features).join('_')
-  const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
+  const tables = buildSampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
   return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
 }
 

@@ -5,7 +5,7 @@ import {
   comparable,
   mainTable,
   nftObjects,
-  objectDifferences,
+  listObjectDifferences,
   PlanParser,
   removingScript,
   replacingScript,
@@ -72,7 +72,7 @@ export class Ruleset {
     if (this.#loaded === undefined) return []
     this.#expected ??= await this.#listElsewhere(this.#loaded.objects)
     if (this.#expected === undefined) return []
-    return objectDifferences(comparable(await this.#list()), this.#expected, this.#table)
+    return listObjectDifferences(comparable(await this.#list()), this.#expected, this.#table)
   }
 
   /** Makes the next `load` replace the whole table. */

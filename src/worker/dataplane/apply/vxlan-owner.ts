@@ -4,7 +4,7 @@ import type { NetworkEntry } from '../netlink/entries.js'
 import type { Kernel } from './kernel.js'
 
 /** Lists the namespaces that Skep has created, which it recognizes by their name prefix. */
-export const ourNamespaces = (): readonly string[] =>
+export const listOurNamespaces = (): readonly string[] =>
   systemFiles.list('/run/netns').filter((name) => name.startsWith('sk-'))
 
 /** The directory where dockerd keeps the namespaces of containers and of swarm mode's networks. */
@@ -21,7 +21,7 @@ export async function freeVxlanId(
   vxlanId: number,
   inUse: ReadonlySet<string>,
 ): Promise<void> {
-  for (const name of ourNamespaces()) {
+  for (const name of listOurNamespaces()) {
     const device = await findDevice(kernel, name, vxlanId)
     if (device === undefined) continue
     if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)

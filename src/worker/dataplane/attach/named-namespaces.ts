@@ -7,7 +7,7 @@ import { isIpv6, deriveMac } from '../addresses.js'
 import { offsetAddress, withPrefixLength, type Gateway, type GatewaySettings } from '../gateway.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import { CommandError } from '../apply/command-runner.js'
-import { ourNamespaces } from '../apply/vxlan-owner.js'
+import { listOurNamespaces } from '../apply/vxlan-owner.js'
 import type { KernelOperation } from '../netlink/entries.js'
 import { getNamespaceName, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
@@ -82,7 +82,7 @@ export class NamedNamespaces {
 
   /** Returns the IDs of the tasks that have a namespace. */
   taskIds(): readonly string[] {
-    return ourNamespaces()
+    return listOurNamespaces()
       .filter((name) => name.startsWith(prefix))
       .map((name) => name.slice(prefix.length))
   }

@@ -70,7 +70,7 @@ export const getEntryId = (entry: NetworkEntry): string => formatEntry(entry)[0]
 /** Describes an entry for people, in the words of `ip`. Equal entries have the same text. */
 export const describeEntry = (entry: NetworkEntry): string => formatEntry(entry).join(' ')
 
-export const operationText = (operation: KernelOperation): string =>
+export const formatOperation = (operation: KernelOperation): string =>
   `${operation.verb} ${operation.entry === undefined ? operation.device : describeEntry(operation.entry)}`
 
 function formatEntry(entry: NetworkEntry): readonly [id: string, attributes?: string] {

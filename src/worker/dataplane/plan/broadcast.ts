@@ -7,7 +7,7 @@ import { nftChain } from './nft.js'
  * overlay driver does. Programs use them to discover their peers. Docker does not send them to other nodes either.
  * @returns the body of a table of the family `ip`, because `inet` has no `dup`.
  */
-export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'addresses'>[]): string {
+export function buildBroadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'addresses'>[]): string {
   const copies = local.flatMap(({ device, addresses }) =>
     addresses
       .filter((address) => !isIpv6(address))

@@ -22,7 +22,7 @@ export interface PublishedContainer {
 const neighbourDiscovery = 'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }'
 const fromHost = `iifname "${uplinkDevice}"`
 
-export function gatewayFirewall(
+export function buildGatewayFirewall(
   { connectsContainers }: Gateway,
   gatewayEndpoints: readonly GatewayEndpoint[],
   published: readonly PublishedContainer[],
@@ -75,7 +75,7 @@ export function gatewayFirewall(
   ]
 }
 
-export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] => [
+export const buildHostFirewall = ({ device, subnets }: Gateway): readonly string[] => [
   nftChain('sk_filter-addresses', [
     'type filter hook prerouting priority -310; policy accept;',
     // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on

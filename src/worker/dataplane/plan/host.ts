@@ -3,16 +3,16 @@ import { splitSubnet, isIpv6 } from '../addresses.js'
 import { withPrefixLength, type Gateway, type GatewaySubnet } from '../gateway.js'
 import { emptyNamespace, heldBy, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
 import { getFamily } from './families.js'
-import { hostFirewall, tunnelFirewall } from './firewall.js'
-import { loopbackRules } from './loopback.js'
+import { buildHostFirewall, tunnelFirewall } from './firewall.js'
+import { buildLoopbackRules } from './loopback.js'
 import { routeTo } from './mesh-nodes.js'
 import { listRouters, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
-import { publishedRules, publishedUdp } from './published-rules.js'
+import { buildPublishedRules, publishedUdp } from './published-rules.js'
 import { claimKey, type HeldPorts, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkMac } from './uplink.js'
-import { vxlanSenderRules } from './vxlan-senders.js'
+import { buildVxlanSenderRules } from './vxlan-senders.js'
 
 export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idleTimeouts'> {
   /** Undefined until the engine has a gateway network. */
@@ -33,7 +33,10 @@ export function planHost({
   held,
   idleTimeouts,
 }: HostInput): DesiredNamespace {
-  const betweenNodes = [tunnelFirewall, ...(tables === undefined ? [] : vxlanSenderRules(tables, underlay))]
+  const betweenNodes = [
+    tunnelFirewall,
+    ...(tables === undefined ? [] : buildVxlanSenderRules(tables, underlay)),
+  ]
   if (gateway === undefined)
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
@@ -84,7 +87,7 @@ const hostViewOf = memoize((ports: readonly PublishedPort[], gateway: Gateway) =
   ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway))),
 )
 
-const portRules = memoize(publishedRules)
+const portRules = memoize(buildPublishedRules)
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
 const towardsRouter = memoize(
@@ -119,8 +122,8 @@ const translationRules = memoize((gateway: Gateway): string =>
       'ct state established,related accept',
       'meta l4proto . th dport vmap @sk_refused',
     ]),
-    ...loopbackRules(gateway),
-    ...hostFirewall(gateway),
+    ...buildLoopbackRules(gateway),
+    ...buildHostFirewall(gateway),
   ].join(''),
 )
 

@@ -61,7 +61,7 @@ function buildIdleTimeout(
  * Returns the rules that set an idle timeout on connections to `addresses`, each with the timeout object that it uses.
  * @param condition limits the rules to some packets, for example `iifname "skmesh"`.
  */
-export function idleRules(
+export function buildIdleRules(
   idleMs: number | undefined,
   addresses: readonly string[],
   condition?: string,

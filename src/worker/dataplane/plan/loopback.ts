@@ -25,7 +25,10 @@ const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopb
  * The nftables chains for connections to published ports on localhost. They rewrite the loopback address in every
  * packet after the first (see `leaveLoopback`), and block outside packets that claim a loopback address.
  */
-export const loopbackRules = ({ device, subnets: [{ subnet, gateway }] }: Gateway): readonly string[] => [
+export const buildLoopbackRules = ({
+  device,
+  subnets: [{ subnet, gateway }],
+}: Gateway): readonly string[] => [
   // Exempts incoming packets with a loopback address from DNAT. The kernel then drops them as martians.
   nftChain(
     'sk_filter-loopback',

@@ -2,7 +2,7 @@ import { isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 import { balance } from './balancing.js'
 import { byFamily, families, getFamily } from './families.js'
-import { idleRules, idleTimeout } from './idle-timeout.js'
+import { buildIdleRules, idleTimeout } from './idle-timeout.js'
 import { entryMark, isEntryMark } from './mesh-replies.js'
 import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap } from './nft.js'
@@ -15,7 +15,11 @@ const largestHeaders = 60
 const hiddenClientMark = '0x5c000000'
 
 /** Returns the gateway namespace's nftables rules for the ports of the routing mesh. */
-export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: readonly PublishedPort[]): string {
+export function buildMeshRules(
+  gateway: Gateway,
+  mesh: Mesh | undefined,
+  ports: readonly PublishedPort[],
+): string {
   const here = (mesh?.tasks ?? []).filter(isLocalTask).map((task) => localTranslations(task))
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
   // The `Map` removes duplicate ports, because `nft` rejects a map with two values for one key.
@@ -146,5 +150,5 @@ const localTranslations = memoize(({ addresses, gatewayEndpoint }: MeshTask) =>
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
     .filter((task) => isLocalTask(task) && task.idleMs !== undefined)
-    .flatMap(({ addresses, idleMs }) => idleRules(idleMs, addresses, 'iifname "skmesh"'))
+    .flatMap(({ addresses, idleMs }) => buildIdleRules(idleMs, addresses, 'iifname "skmesh"'))
 }

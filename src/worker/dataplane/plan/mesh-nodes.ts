@@ -16,7 +16,7 @@ import type {
 } from '../../../model/networks/data-path.js'
 import { joinNodeIds } from './host-tables.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
-import { meshAddresses } from './published.js'
+import { listMeshAddresses } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { chooseDestination, chooseSource, computeMtu, usesTunnel, type Underlay } from './underlay.js'
 import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
@@ -133,7 +133,7 @@ function listMeshTasks(
     if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
     const idleMs =
       endpoint.serviceId === undefined ? undefined : services.get(endpoint.serviceId)?.options.idleMs
-    const addresses = meshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
+    const addresses = listMeshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
     return taskOf(endpoint, addresses, node, gatewayEndpoint, idleMs)
   })
 }
@@ -158,7 +158,10 @@ const taskOf = memoize(
  * Returns the addresses, routes, neighbour and FDB entries needed to reach other nodes and their tasks over the routing
  * mesh. The result is meant for `DesiredNamespace.groups`.
  */
-export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<DesiredEntries>[] {
+export function buildMeshEntries(
+  { self, peers, tasks }: Mesh,
+  ipv6: boolean,
+): readonly Partial<DesiredEntries>[] {
   return [
     {
       addresses: listAddresses(self.index, ipv6).map((address) => ({

@@ -10,17 +10,17 @@ import type {
   NetworkTables,
 } from '../../../model/networks/data-path.js'
 import { isGone } from './balancing.js'
-import { gatewayFirewall, type PublishedContainer } from './firewall.js'
+import { buildGatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
-import { meshRules } from './mesh-filter.js'
+import { buildMeshRules } from './mesh-filter.js'
 import { listGatewayEndpoints, type GatewayEndpoint } from './gateway-endpoints.js'
-import { isLocalTask, meshDevice, meshEntries, buildMesh, routeTo } from './mesh-nodes.js'
+import { isLocalTask, meshDevice, buildMeshEntries, buildMesh, routeTo } from './mesh-nodes.js'
 import { routing4, routing6 } from './overlay.js'
-import { hostModePorts, ingressPorts, isPort, parseProtocol, type PublishedPort } from './published.js'
+import { hostModePorts, listIngressPorts, isPort, parseProtocol, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { computeMtu, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
-import { vxlanReceiverRules } from './vxlan-senders.js'
+import { buildVxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredEntries, type DesiredNamespace } from './desired.js'
 import type { UserRules } from './user-rules.js'
 
@@ -58,7 +58,7 @@ const basisOf = memoize((input: MeshInput) => {
   const gatewayEndpoints = listGatewayEndpoints(input.endpoints, input.networks, gateway)
   const ingress = findIngress(input)
   const ipv6 = hasIpv6Mesh(input)
-  const ports = ingressPorts({
+  const ports = listIngressPorts({
     nodeId: tables?.nodeId,
     nodes: tables?.nodes ?? new Map<string, DataPathNode>(),
     silent,
@@ -140,7 +140,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     rules: [],
     groups: [
       ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, gateway)),
-      ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
+      ...(mesh === undefined ? [] : buildMeshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
     addressUse: {
@@ -152,11 +152,11 @@ export function planMesh(input: MeshInput): DesiredNamespace {
       ]),
     },
     nftables: [
-      meshRules(gateway, mesh, ports),
-      ...gatewayFirewall(gateway, gatewayEndpoints, published),
+      buildMeshRules(gateway, mesh, ports),
+      ...buildGatewayFirewall(gateway, gatewayEndpoints, published),
       ...(mesh === undefined
         ? []
-        : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers, input.underlay.encryption)),
+        : buildVxlanReceiverRules(meshDevice, mesh.network, mesh.peers, input.underlay.encryption)),
     ].join(''),
     udpDestinations: ports
       .filter(({ protocol }) => protocol === 'udp')

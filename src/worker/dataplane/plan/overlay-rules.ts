@@ -2,7 +2,7 @@ import type { DataPathService } from '../../../model/networks/data-path.js'
 import { balance, byId, selectTargets } from './balancing.js'
 import { families } from './families.js'
 import { groupBy } from '../../../env/group-by.js'
-import { idleRules } from './idle-timeout.js'
+import { buildIdleRules } from './idle-timeout.js'
 import { nftChain, nftMap, nftSet, type NftName } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import type { DesiredNamespace } from './desired.js'
@@ -13,7 +13,7 @@ import type { DesiredNamespace } from './desired.js'
  * once.
  * @param usable whether this host supports the address's IP family.
  */
-export function overlayRules(
+export function buildOverlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
@@ -95,7 +95,7 @@ export function overlayRules(
 const getChainName = (serviceId: string): NftName => `sk_svc-${serviceId}`
 
 function idleTimeouts(services: readonly DataPathService[]): readonly string[] {
-  const timeouts = services.flatMap(({ virtualIps, options }) => idleRules(options.idleMs, virtualIps))
+  const timeouts = services.flatMap(({ virtualIps, options }) => buildIdleRules(options.idleMs, virtualIps))
   if (timeouts.length === 0) return []
   return [
     ...new Set(timeouts.map(({ object }) => object)),

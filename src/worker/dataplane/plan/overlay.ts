@@ -4,16 +4,16 @@ import type { DataPathEndpoint, DataPathNode } from '../../../model/networks/dat
 import { isSwitching } from '../../../model/networks/encryption.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
 import { isGone } from './balancing.js'
-import { broadcastRules } from './broadcast.js'
+import { buildBroadcastRules } from './broadcast.js'
 import { dropForgedSource } from './firewall.js'
 import { halfClosedSeconds } from './idle-timeout.js'
 import { routeTo, type MeshPeer } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
-import { overlayRules } from './overlay-rules.js'
-import { proxyNetworkRules } from './proxy-network.js'
+import { buildOverlayRules } from './overlay-rules.js'
+import { buildProxyNetworkRules } from './proxy-network.js'
 import { chooseDestination, chooseSource, hasIpv6, computeMtu, usesTunnel } from './underlay.js'
-import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
+import { overlayDevice, buildVxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredNamespace } from './desired.js'
 
 /** The bridge that holds the network's gateway addresses and the services' virtual IPs. */
@@ -31,13 +31,13 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   )
   const remote = remoteEndpoints(input)
   const between = betweenNodes(input, remote, usable)
-  const { nftables, udpDestinations } = overlayRules(input, gateways, usable)
+  const { nftables, udpDestinations } = buildOverlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
   const filters = [
     sourceFilter,
     invalidFilter,
     isIpv6(input.underlay.address) && isSwitching(input.underlay.encryption) ? noRouteYet : noContainer,
-    ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
+    ...(isForProxies ? buildProxyNetworkRules([...input.endpoints.values()], input) : []),
   ]
   const hasListeners = input.local.length > 1 && !isForProxies
   return {
@@ -70,7 +70,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     nftables: [
       nftables,
       ...filters,
-      ...vxlanReceiverRules(overlayDevice, network, between.peers, input.underlay.encryption),
+      ...buildVxlanReceiverRules(overlayDevice, network, between.peers, input.underlay.encryption),
     ].join(''),
     udpDestinations,
     addressUse: {
@@ -81,12 +81,12 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
         ...local.flatMap(({ device, address }) => heldBy(device, [address])),
       ]),
     },
-    ...(input.broadcast === true && { broadcast: hasListeners ? broadcastRules(input.local) : '' }),
+    ...(input.broadcast === true && { broadcast: hasListeners ? buildBroadcastRules(input.local) : '' }),
   }
 }
 
 const sourceFilter = nftChain('sk_filter-addresses', [
-  // Run this chain before the one from `broadcastRules`, so that spoofed packets are dropped rather than broadcast.
+  // Run this chain before the one from `buildBroadcastRules`, so that spoofed packets are dropped rather than broadcast.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])

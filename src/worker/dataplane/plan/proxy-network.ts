@@ -10,7 +10,10 @@ import { overlayDevice } from './vxlan-senders.js'
  * Returns the rules of the proxy network, which has only IPv4. They let proxies open connections to the ports in
  * `skep.http` and to each other's challenge port, and refuse all else. The nodes at both ends apply them.
  */
-export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers: Peers): readonly string[] {
+export function buildProxyNetworkRules(
+  endpoints: readonly DataPathEndpoint[],
+  peers: Peers,
+): readonly string[] {
   const proxies = endpoints.flatMap(({ isProxy, addresses }) => (isProxy === true ? addresses : []))
   const awaited = endpoints.flatMap(({ isAwaited, addresses }) => (isAwaited === true ? addresses : []))
   const targets = endpoints.flatMap(({ addresses, routes = [] }) =>

@@ -17,7 +17,7 @@ import type { UdpDestination } from './desired.js'
  * @param held the host ports that skepd has reserved. Other ports get no rules.
  * @param hasTimeouts whether the kernel supports `ct timeout` objects.
  */
-export function publishedRules(
+export function buildPublishedRules(
   ports: readonly PublishedPort[],
   held: HeldPorts,
   gateway: Gateway,
@@ -128,7 +128,7 @@ function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): re
   })
 }
 
-/** Returns the published UDP ports for which `publishedRules` generates DNAT rules. */
+/** Returns the published UDP ports for which `buildPublishedRules` generates DNAT rules. */
 export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): readonly UdpDestination[] {
   return ports
     .filter(({ protocol }) => protocol === 'udp')

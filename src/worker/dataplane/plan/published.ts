@@ -122,7 +122,7 @@ export const hostModePorts = memoize(({ addresses, hostPorts }: GatewayEndpoint)
 )
 
 /** Returns the ports of the routing mesh, which all nodes publish. */
-export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
+export function listIngressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input
   if (ingress === undefined) return []
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
@@ -264,12 +264,12 @@ function serviceTargets(
   return (ownProxies.length > 0 ? ownProxies : targets).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
       ? (localByTask.get(endpoint.id)?.addresses ?? [])
-      : meshAddresses(network, endpoint, ipv6 && nodes.get(endpoint.nodeId)?.ipv6 === true),
+      : listMeshAddresses(network, endpoint, ipv6 && nodes.get(endpoint.nodeId)?.ipv6 === true),
   )
 }
 
 /** Returns the proxies that have just stopped serving without an order to stop, if another one can take their clients. */
-export function stalledProxies(before: NetworkTable, now: NetworkTable): readonly DataPathEndpoint[] {
+export function listStalledProxies(before: NetworkTable, now: NetworkTable): readonly DataPathEndpoint[] {
   const proxies = [...now.endpoints.values()].filter(({ isProxy }) => isProxy === true)
   return proxies.filter(
     ({ id, phase, serviceId }) =>
@@ -280,7 +280,7 @@ export function stalledProxies(before: NetworkTable, now: NetworkTable): readonl
 }
 
 /** Returns a task's addresses in the routing mesh, IPv4 first. Empty if the task has no address in this network. */
-export function meshAddresses(
+export function listMeshAddresses(
   network: DataPathNetwork,
   endpoint: DataPathEndpoint,
   ipv6: boolean,

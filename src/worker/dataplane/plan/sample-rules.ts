@@ -13,7 +13,7 @@ import { claimKey } from './published.js'
  * Returns the nftables rules that the real planners produce for a small sample swarm. Loading them tests whether the
  * host's `nft` and kernel support Skep's rules.
  */
-export function sampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
+export function buildSampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
   const swarm = {
     nodeId: 'node1',
     port: 4789,

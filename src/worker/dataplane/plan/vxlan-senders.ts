@@ -47,7 +47,7 @@ const isNotOurDevice = `iifname != ${ourDevices}`
  * Returns the nftables rules for the host's namespace. They cap the TTL of VXLAN packets that other programs send, and
  * tag each incoming VXLAN packet with its sender.
  */
-export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
+export function buildVxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
   const { port, nodes, nodeId } = tables
   const networks = [...tables.networks.values()].map(({ network }) => network)
   const lowerTtl = families.map(
@@ -126,11 +126,11 @@ const tagMaps = memoize((nodes: NetworkTables['nodes'], nodeId: string, hasTunne
 
 /**
  * Returns the nftables rules that make an overlay network accept packets only from nodes that belong to it. They check
- * the sender tag that the rules from `vxlanSenderRules` put on each packet. If those rules are missing, packets arrive
+ * the sender tag that the rules from `buildVxlanSenderRules` put on each packet. If those rules are missing, packets arrive
  * untagged: an unencrypted network accepts such packets, and an encrypted one drops them.
  * @param peers the other nodes that may send to the network.
  */
-export function vxlanReceiverRules(
+export function buildVxlanReceiverRules(
   device: string,
   { encrypted }: DataPathNetwork,
   peers: readonly Pick<DataPathNode, 'index'>[],

@@ -54,7 +54,7 @@ export async function mayListenOn(
 const isInContainer = (pid: string) => /^NSpid:\t\d+\t/m.test(systemFiles.read(`/proc/${pid}/status`) ?? '')
 
 /** Returns, for each wanted port that is taken, the first listener that is in its way. */
-export function listenersInTheWay(
+export function listListenersInTheWay(
   wanted: readonly WantedPort[],
   listeners: readonly TakenPort[],
   interfaces: Interfaces,

@@ -45,7 +45,7 @@ const [infoAttribute, lastReceivedAt] = [2, 52]
  * @param withUdp if false, omits UDP sockets, which saves the kernel a scan of a host-wide table.
  * @throws {SystemCallError} if the kernel lacks `tcp_diag` or `udp_diag`.
  */
-export function listeningSockets(namespace: string, withUdp = true): readonly ListeningSocket[] {
+export function listListeningSockets(namespace: string, withUdp = true): readonly ListeningSocket[] {
   return queryNamespace(namespace, (socket) =>
     (withUdp ? [tcp, udp] : [tcp]).flatMap((protocol) =>
       dump(socket, protocol).map((message) => ({

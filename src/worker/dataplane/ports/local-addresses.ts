@@ -60,7 +60,7 @@ export function isSingleIpv4(entry: string): boolean {
 const innerDevice = /^(lo|docker0|br-[\da-f]{12}|(cni-)?podman\d+)$/
 
 /** Returns the source addresses that a container's outgoing connection can get when this host masquerades it. */
-export function sourceAddresses(): readonly string[] {
+export function listSourceAddresses(): readonly string[] {
   const outer = Object.entries(networkInterfaces()).filter(([device]) => !innerDevice.test(device))
   return localAddresses(Object.fromEntries(outer), [])
 }

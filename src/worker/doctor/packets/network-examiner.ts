@@ -7,7 +7,7 @@ import { HostCommandRunner } from '../../dataplane/apply/command-runner.js'
 import { getNamespaceName } from '../../dataplane/interface.js'
 import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
 import type { NodeNetwork } from '../../dataplane/node-network.js'
-import { nodeProbes, portProbes, virtualIpProbes, type ProbeTopology } from './plan.js'
+import { buildNodeProbes, buildPortProbes, buildVirtualIpProbes, type ProbeTopology } from './plan.js'
 import type { PathProbe, PathProbeResult, ProbeGoal } from './probe.js'
 import { Prober } from './prober.js'
 import { probeNextPath, SwitchCheck } from './switch-check.js'
@@ -51,7 +51,7 @@ export class NetworkExaminer {
     const results = await prober.run([
       ...outward,
       ...serviceProbes(topology, outward),
-      ...nodeProbes(topology),
+      ...buildNodeProbes(topology),
     ])
     this.#failedGoals = failedGoals(results)
     return results
@@ -76,7 +76,7 @@ export class NetworkExaminer {
     )
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(
-      [...probes, ...nodeProbes(topology, watchedNodes)],
+      [...probes, ...buildNodeProbes(topology, watchedNodes)],
       ({ hasReplyForHost }) => hasReplyForHost !== false,
     )
     if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
@@ -110,7 +110,10 @@ function serviceProbes(topology: ProbeTopology, outward: readonly PathProbe[]): 
   const self = topology.tables.nodes.get(topology.tables.nodeId)
   const own = self?.localAddr ?? self?.addr
   const address = own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
-  return [...virtualIpProbes(topology), ...(address === undefined ? [] : portProbes(topology, address))]
+  return [
+    ...buildVirtualIpProbes(topology),
+    ...(address === undefined ? [] : buildPortProbes(topology, address)),
+  ]
 }
 
 /** Looks for faults of the data plane regularly, so that the node can report them without a person asking. */

@@ -29,7 +29,7 @@ const sampleSize = 3
  * encrypted swarm, each node also gets a ping through the tunnel, even if it shares no network with this one.
  * @param limit how many nodes to try. They follow this one by index, so each node is tried by as many others.
  */
-export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly PathProbe[] {
+export function buildNodeProbes(topology: ProbeTopology, limit = Infinity): readonly PathProbe[] {
   const { tables, gatewayNamespace } = topology
   const own = tables.nodes.get(tables.nodeId)?.index ?? 0
   const distance = ({ index }: DataPathNode) => (index - own) & 0xffff
@@ -53,17 +53,25 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
       const common = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
       const addresses = common?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
       const details = { nodeId: id, ...describePath(isEncrypted) }
-      return nodeProbe(`${addr} in network ${common?.network.name}`, common?.namespace, addresses, details)
+      return buildNodeProbe(
+        `${addr} in network ${common?.network.name}`,
+        common?.namespace,
+        addresses,
+        details,
+      )
     }
     const probes: PathProbe[] = []
     if (hasTunnels(tables.encryption)) {
       const details = { nodeId: id, ...describePath(true) }
-      probes.push(...nodeProbe(`${addr} through WireGuard`, undefined, [tunnelAddress(index)], details))
+      probes.push(...buildNodeProbe(`${addr} through WireGuard`, undefined, [tunnelAddress(index)], details))
     }
     if (!hasMesh) probes.push(...inNetwork(false))
     else if (meshPeerIds?.has(id) !== false)
       probes.push(
-        ...nodeProbe(addr, gatewayNamespace, [nodeAddress(index)], { nodeId: id, ...describePath(false) }),
+        ...buildNodeProbe(addr, gatewayNamespace, [nodeAddress(index)], {
+          nodeId: id,
+          ...describePath(false),
+        }),
       )
     return [...probes, ...inNetwork(true)]
   })
@@ -82,7 +90,7 @@ function listMeshPeerIds(tables: NetworkTables): ReadonlySet<string> {
 }
 
 /** Returns a probe that pings some of a node's addresses with full size, or none if it has no IPv4 address. */
-export function nodeProbe(
+export function buildNodeProbe(
   target: string,
   namespace: string | undefined,
   addresses: readonly string[],
@@ -96,7 +104,7 @@ export function nodeProbe(
 }
 
 /** Returns probes of some virtual IPs. They use a port on which no one listens, so a container refuses them. */
-export function virtualIpProbes(topology: ProbeTopology): readonly PathProbe[] {
+export function buildVirtualIpProbes(topology: ProbeTopology): readonly PathProbe[] {
   const probes = sharedNetworks(topology).flatMap(({ namespace, ...table }) =>
     runningServices(table).flatMap(({ names: [name], virtualIps: [address] }): PathProbe | [] => {
       if (address === undefined || isIpv6(address)) return []
@@ -108,7 +116,7 @@ export function virtualIpProbes(topology: ProbeTopology): readonly PathProbe[] {
 }
 
 /** Returns probes that connect to some published ports at an IPv4 address of the host. */
-export function portProbes(
+export function buildPortProbes(
   { tables, gatewayNamespace: namespace }: ProbeTopology,
   address: string,
 ): PathProbe[] {

@@ -14,10 +14,10 @@ import { taskName, type ContainerStatus, type PortFault } from '../../../model/o
 import type { PortConfig } from '../../../model/spec/index.js'
 import { hasDialledPorts, isDesired, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import {
-  containerConfig,
+  buildContainerConfig,
   requireContainerSpec,
   getEngineImage,
-  portsOfBindings,
+  listPortsOfBindings,
   taskIdLabel,
 } from '../container-config.js'
 import {
@@ -32,9 +32,9 @@ import { planFiles, type PlannedFile } from '../secret-files.js'
 import {
   DestroyedError,
   exitError,
-  failingCheckText,
+  formatFailingCheck,
   interruptedText,
-  lastCheckText,
+  formatLastCheck,
   noSuchImage,
   notHealthyYet,
   outOfMemoryError,
@@ -66,7 +66,7 @@ import { proxyConnections, stopAfterRequests } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
-import { awaitedPorts, dialledPorts, isTcp, parsePortNumber } from './port-check.js'
+import { listAwaitedPorts, listDialledPorts, isTcp, parsePortNumber } from './port-check.js'
 import { untilSiteResponds } from './site-probe.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
@@ -141,7 +141,7 @@ export class DockerController implements Controller {
     // Validate first, so that an invalid task leaves nothing behind.
     checkMountOptions(Mounts, this.#host.api.engine.apiVersion)
     const files = planFiles(task, this.#dependencies)
-    if (!awaitsVolumes(task)) containerConfig(task, this.#dependencies)
+    if (!awaitsVolumes(task)) buildContainerConfig(task, this.#dependencies)
     await this.#engineStep(signal, async () => {
       if ((await this.#inspectNamed(signal)) !== undefined) return
       const Image =
@@ -158,10 +158,10 @@ export class DockerController implements Controller {
       if (!isPreflight) await this.#createVolumes(signal)
       // All tasks that waited for one pull get here at once, and each expands its templates.
       await ownTurn(this.#host.env)
-      await checkConfinedVolumes(this.#host.api, task, containerConfig(task, this.#dependencies), signal)
+      await checkConfinedVolumes(this.#host.api, task, buildContainerConfig(task, this.#dependencies), signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files, Image, signal)
-      const whole = containerConfig(task, this.#dependencies, mounts, network)
+      const whole = buildContainerConfig(task, this.#dependencies, mounts, network)
       const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isPreflight && mayBeNew(mount)))
       const config = withCreatedSources(
         { ...whole, HostConfig: { ...whole.HostConfig, Mounts: wanted } },
@@ -190,7 +190,7 @@ export class DockerController implements Controller {
     const { api, socketMounts } = this.#host
     if (socketMounts === undefined)
       throw new TaskError(`${apiLabel}=discover needs a skepd that runs on Linux`)
-    const mounts = containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
+    const mounts = buildContainerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
     const listSources = (type: string) =>
       mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
     const volumes: string[] = []
@@ -235,7 +235,7 @@ export class DockerController implements Controller {
 
   /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
   async #createVolumes(signal: AbortSignal): Promise<void> {
-    const { HostConfig } = containerConfig(this.#task, this.#dependencies)
+    const { HostConfig } = buildContainerConfig(this.#task, this.#dependencies)
     for (const { Type, Source = '', VolumeOptions: options } of HostConfig?.Mounts ?? []) {
       if (Type !== 'volume' || Source === '' || options === undefined) continue
       const { Labels, DriverConfig: driver } = options
@@ -364,7 +364,7 @@ export class DockerController implements Controller {
       exec: (Cmd, onOutput) =>
         execInContainer(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
       onFailure: (output) => {
-        if (this.#task.origin?.fromCompose) onProgress?.(failingCheckText(output))
+        if (this.#task.origin?.fromCompose) onProgress?.(formatFailingCheck(output))
       },
     }
     return passesEarly(env, check, signal)
@@ -428,9 +428,9 @@ export class DockerController implements Controller {
     const endpoints = networks.endpoints(this.#task.id)
     const sandbox = this.#getSandboxPath(container)
     const isHealthy = hasHealthCheck(container)
-    const dialled = dialledPorts(this.#task, endpoints)
+    const dialled = listDialledPorts(this.#task, endpoints)
     const old = this.#task.rollout?.predecessor
-    const ports = awaitedPorts(dialled, !isHealthy && old?.kind === 'listening' ? old.port : undefined)
+    const ports = listAwaitedPorts(dialled, !isHealthy && old?.kind === 'listening' ? old.port : undefined)
     const needsCheck = sandbox !== '' && !(isHealthy && ports.length === 0)
     const [open] = await Promise.all([
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
@@ -654,7 +654,7 @@ export class DockerController implements Controller {
 
   async portStatus(): Promise<readonly PortConfig[]> {
     const container = this.#outcome ?? (await this.#inspect())
-    const ports = [...portsOfBindings(container?.NetworkSettings.Ports ?? {})]
+    const ports = [...listPortsOfBindings(container?.NetworkSettings.Ports ?? {})]
     // Add the ports that Skep publishes. The engine lists only the ports that it publishes itself.
     for (const { hostPorts = [] } of this.#host.networks.endpoints(this.#task.id))
       for (const { protocol, hostPort, containerPort } of hostPorts)
@@ -748,4 +748,4 @@ const exposesPorts = ({ Config }: ContainerInspect | ImageInspect) =>
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
 
-const describeLastCheck = ({ State }: ContainerInspect) => lastCheckText(State.Health?.Log?.at(-1)?.Output)
+const describeLastCheck = ({ State }: ContainerInspect) => formatLastCheck(State.Health?.Log?.at(-1)?.Output)

@@ -14,7 +14,7 @@ export function doOverlap(a: string, b: string): boolean {
 }
 
 /** Returns the subnets that this host's interfaces are directly connected to. */
-export function subnetsOfHost(): readonly UsedSubnet[] {
+export function listSubnetsOfHost(): readonly UsedSubnet[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses.flatMap(({ cidr, internal }) =>
       cidr === null || internal ? [] : [{ subnet: cidr, what: `interface ${name}` }],

@@ -6,7 +6,7 @@ import type { PortFault } from '../../../model/objects.js'
 import { commands, commitNftables, statements } from '../../dataplane/dns/monitor/nftables.js'
 import {
   isOnLoopback,
-  listeningSockets,
+  listListeningSockets,
   type ListeningSocket,
 } from '../../dataplane/ports/listening-sockets.js'
 import { listenTimeoutMs } from '../interface.js'
@@ -69,7 +69,7 @@ export function untilListening(
 /** Whether other containers can connect to any port in a network namespace. True if that is not visible here. */
 export function hasServerSocket(sandbox: string): boolean {
   if (!existsSync(sandbox)) return true
-  return checkPorts([], listeningSockets(sandbox, true), { isHealthy: false, isLate: true }).isReady
+  return checkPorts([], listListeningSockets(sandbox, true), { isHealthy: false, isLate: true }).isReady
 }
 
 /** Checks the ports until all are open, or the namespace is gone. */
@@ -84,7 +84,7 @@ async function watchPorts(
   while (existsSync(sandbox)) {
     const ageMs = env.monotonicMs() - startMs
     const isLate = ageMs >= listenTimeoutMs - 2 * maxPauseMs
-    const sockets = listeningSockets(sandbox, isLate || !ports.every(isTcp))
+    const sockets = listListeningSockets(sandbox, isLate || !ports.every(isTcp))
     const check = checkPorts(ports, sockets, { isHealthy, isLate })
     // Keep the redirects of a server that has closed its socket, because it may only be reloading.
     const isNew = check.redirects.some(

@@ -21,7 +21,7 @@ import {
   isNodeLocal,
   isPublished,
   nodeLocalNetwork,
-  overlayNetworks,
+  listOverlayNetworks,
   privateIpam,
   unlistedNetwork,
   type AssignedNetwork,
@@ -32,7 +32,7 @@ import type { Attacher } from './attacher.js'
 import { readConfiguration } from './config-only.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
-import { doOverlap, subnetsOfHost, type UsedSubnet } from './host-subnets.js'
+import { doOverlap, listSubnetsOfHost, type UsedSubnet } from './host-subnets.js'
 import { SharedCall } from './shared-call.js'
 
 /** From this API version on, a container can be created with several networks. */
@@ -134,7 +134,7 @@ export class EngineNetworks implements Attacher {
     this.#dataPath = options.dataPath
     this.#gateway = options.gateway ?? (options.dataPath && new GatewayNetwork(env, api, options.dataPath))
     this.#hadEndpoints = (options.dataPath?.endpoints().length ?? 0) > 0
-    this.#hostSubnets = options.hostSubnets ?? subnetsOfHost
+    this.#hostSubnets = options.hostSubnets ?? listSubnetsOfHost
   }
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
@@ -269,7 +269,7 @@ export class EngineNetworks implements Attacher {
   async #endpoints(task: AssignedTask, signal: AbortSignal) {
     const networks = listNeededNetworks(task)
     // The engine adds the gateway network by itself only if an overlay network leaves the container without a route.
-    const isAutomatic = overlayNetworks(task).length > 0 && !hasEngineRoute(task)
+    const isAutomatic = listOverlayNetworks(task).length > 0 && !hasEngineRoute(task)
     const needsGateway = isPublished(task) && !isAutomatic && this.#dataPath !== undefined
     if (networks.length === 0 && !needsGateway) return { endpoints: [], earlier: [] }
     this.#planned.set(
@@ -578,7 +578,7 @@ function findBackingNetwork(
  * task joins it through an engine network of its own.
  */
 const listNeededNetworks = (task: AssignedTask): readonly NeededNetwork[] => [
-  ...overlayNetworks(task).map((attachment) =>
+  ...listOverlayNetworks(task).map((attachment) =>
     attachment.network.id === proxyNetwork.id
       ? {
           ...attachment,

@@ -41,7 +41,7 @@ export const isTcp = ({ port }: { readonly port: string }): boolean => port.star
 export const parsePortNumber = (port: string): number => Number(port.split('/')[1])
 
 /** @param endpoints the interfaces of the task's container. */
-export function dialledPorts(
+export function listDialledPorts(
   task: AssignedTask,
   endpoints: readonly LocalEndpoint[],
 ): readonly DialledPort[] {
@@ -66,7 +66,7 @@ export function dialledPorts(
  * another open port, such as one for metrics, is not enough.
  * @param mainPort the `mainPort` of the predecessor.
  */
-export function awaitedPorts(
+export function listAwaitedPorts(
   dialled: readonly DialledPort[],
   mainPort: number | undefined,
 ): readonly DialledPort[] {

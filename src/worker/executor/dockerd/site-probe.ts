@@ -10,7 +10,7 @@ import type { Route } from '../../../model/labels/http.js'
 import type { PortFault } from '../../../model/objects.js'
 import { isUnavailable, parseRoutes, parseTls } from '../../../model/services/sites.js'
 import { isIpv6, isWildcard } from '../../dataplane/addresses.js'
-import { isOnLoopback, listeningSockets } from '../../dataplane/ports/listening-sockets.js'
+import { isOnLoopback, listListeningSockets } from '../../dataplane/ports/listening-sockets.js'
 import { connectInside } from '../../dataplane/ports/namespace-sockets.js'
 import type { AssignedTask } from '../interface.js'
 
@@ -82,7 +82,7 @@ async function requestStatus(
   route: Route,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const server = listeningSockets(sandbox, false).find(
+  const server = listListeningSockets(sandbox, false).find(
     (socket) => socket.port === `tcp/${route.port}` && !isOnLoopback(socket),
   )
   if (server === undefined) return undefined

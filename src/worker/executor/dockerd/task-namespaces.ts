@@ -13,10 +13,10 @@ import { dataPathNetwork } from '../../../model/networks/data-path-network.js'
 import { errorText } from '../../../model/errors.js'
 import { taskName } from '../../../model/objects.js'
 import { abortable } from '../../../env/abortable.js'
-import { hostPorts, taskIdLabel } from '../container-config.js'
-import { isIsolated, userDnsServers } from '../data-path-driver.js'
+import { listHostPorts, taskIdLabel } from '../container-config.js'
+import { isIsolated, listUserDnsServers } from '../data-path-driver.js'
 import { TaskError, type AssignedTask, type NetworkPlan } from '../interface.js'
-import { isNodeLocal, isPublished, overlayNetworks } from '../task-networks.js'
+import { isNodeLocal, isPublished, listOverlayNetworks } from '../task-networks.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
@@ -59,11 +59,11 @@ export class TaskNamespaces implements Attacher {
         `on Podman, a task with an overlay network or a published port cannot join network ${local.network.spec.Name}: run the service on a node with Docker`,
       )
     // The predecessor may have the host ports until `join`. A standalone container gets no such call.
-    const ports = task.serviceId === undefined ? hostPorts(task).map(desiredPort) : []
+    const ports = task.serviceId === undefined ? listHostPorts(task).map(desiredPort) : []
     await this.#build(task, ports, signal)
     // No interface has the task's address in the ingress network.
     const [address] = (
-      overlayNetworks(task)[0]?.addresses ??
+      listOverlayNetworks(task)[0]?.addresses ??
       this.endpoints(task.id)[0]?.addresses ??
       []
     ).map(withoutPrefix)
@@ -82,7 +82,7 @@ export class TaskNamespaces implements Attacher {
     // The container uses the engine's own networks instead of our namespace if it was created by rootless Podman, or
     // while this node had no overlay networking.
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
-    if (isInNamespace) await this.#build(task, hostPorts(task).map(desiredPort), signal)
+    if (isInNamespace) await this.#build(task, listHostPorts(task).map(desiredPort), signal)
     else await this.#onNode.join(task, container, signal)
     if (isInNamespace) await this.#linkShortId(task, container)
     if (!hasHealthCheck(container)) await this.#dataPath.announce(task.id)
@@ -96,7 +96,7 @@ export class TaskNamespaces implements Attacher {
   async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
     const [endpoint] = this.endpoints(task.id)
     if (endpoint === undefined) return
-    const hasName = overlayNetworks(task).some(({ network }) => network.id !== proxyNetwork.id)
+    const hasName = listOverlayNetworks(task).some(({ network }) => network.id !== proxyNetwork.id)
     const target = hasName ? taskName(task) : endpoint.addresses[0]
     await this.#dataPath.attach({ ...endpoint, links: [`${target}:${Id.slice(0, 12)}`] })
   }
@@ -186,10 +186,10 @@ export class TaskNamespaces implements Attacher {
 
   async #build(task: AssignedTask, ports: readonly DesiredHostPort[], signal: AbortSignal): Promise<void> {
     this.#planned.add(task.id)
-    const dnsServers = userDnsServers(task)
+    const dnsServers = listUserDnsServers(task)
     const built = this.#namespaces.build({
       taskId: task.id,
-      networks: overlayNetworks(task).map(({ network, addresses }) => ({
+      networks: listOverlayNetworks(task).map(({ network, addresses }) => ({
         network: dataPathNetwork(network),
         addresses,
       })),
@@ -210,13 +210,13 @@ export class TaskNamespaces implements Attacher {
   }
 }
 
-const isAttached = (task: AssignedTask): boolean => overlayNetworks(task).length > 0 || isPublished(task)
+const isAttached = (task: AssignedTask): boolean => listOverlayNetworks(task).length > 0 || isPublished(task)
 
 function desiredPort({
   Protocol = 'tcp',
   TargetPort = 0,
   PublishedPort = 0,
-}: ReturnType<typeof hostPorts>[number]): DesiredHostPort {
+}: ReturnType<typeof listHostPorts>[number]): DesiredHostPort {
   const protocol = Protocol === 'udp' || Protocol === 'sctp' ? Protocol : 'tcp'
   return { protocol, containerPort: TargetPort, from: PublishedPort, to: PublishedPort }
 }

@@ -12,7 +12,12 @@ import { defaultSimBehaviour, parseSimLabels } from '../../engine/sim-labels.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { abortable } from '../../../env/abortable.js'
 import { awaitImageTransfer } from '../await-transfer.js'
-import { containerConfig, requireContainerSpec, getEngineImage, taskIdLabel } from '../container-config.js'
+import {
+  buildContainerConfig,
+  requireContainerSpec,
+  getEngineImage,
+  taskIdLabel,
+} from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
 import {
@@ -63,7 +68,7 @@ export class SimController implements Controller {
     signal.throwIfAborted()
     if (this.#find() !== undefined || awaitsVolumes(task) || this.#dependencies.isPreflight) return
     const network = asTaskError(() => joinNetworks(this.#world, task))
-    const create = () => containerConfig(task, this.#dependencies, [], network)
+    const create = () => buildContainerConfig(task, this.#dependencies, [], network)
     // The simulated engine rebuilds the container's config at each inspection. With cluster volumes, build it only
     // once, because they have a path only while they are mounted.
     const fixed = task.assignment?.volumes === undefined ? undefined : asTaskError(create)

@@ -1,14 +1,14 @@
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
 import type { SimWorld } from '../../engine/sim/world.js'
 import type { AssignedTask, NetworkPlan } from '../interface.js'
-import { bridgeDriver, endpointSettings, engineNetwork, overlayNetworks } from '../task-networks.js'
+import { bridgeDriver, endpointSettings, engineNetwork, listOverlayNetworks } from '../task-networks.js'
 
 /**
  * Creates a task's overlay networks on the simulated engine if they are missing, and returns the container's network
  * settings. Unlike the real `EngineNetworks`, it ignores subnet and name conflicts.
  */
 export function joinNetworks(world: SimWorld, task: AssignedTask): NetworkPlan {
-  const endpoints = overlayNetworks(task).map((attachment) => {
+  const endpoints = listOverlayNetworks(task).map((attachment) => {
     const { network } = attachment
     const { name } =
       listBackingNetworks(world).find(({ labels }) => labels[swarmNetworkIdLabel] === network.id) ??

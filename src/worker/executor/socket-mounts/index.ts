@@ -14,7 +14,7 @@ import { findBypass, resolveLinks } from './bypass.js'
 import { renewDeadMounts } from './dead-mounts.js'
 import { openTaskSocket, startRelay } from './relay.js'
 import {
-  bindSources,
+  listBindSources,
   discoveryDirectory,
   mapBindSources,
   mountsDirectory,
@@ -107,7 +107,7 @@ export class SocketMounts {
     const engine = this.#engine
     const hostConfig = body.HostConfig ?? {}
     // Leave malformed mounts unchanged, so that the engine rejects them with its own error.
-    const sources = mountsShape.validate(hostConfig) ? bindSources(hostConfig) : []
+    const sources = mountsShape.validate(hostConfig) ? listBindSources(hostConfig) : []
     if (engine === undefined || sources.length === 0) return body
     const sockets = [engine.socketPath, ...this.#apiSockets]
     // Stack files often mount docker.sock even on Podman hosts. Redirect that path too if there is no socket there.

@@ -44,7 +44,7 @@ export interface WithMounts {
 const bindSource = /^\/[^:]*(?=:)/
 
 /** Returns the host paths that a container or `HostConfig` bind-mounts. */
-export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
+export function listBindSources({ Binds, Mounts }: WithMounts): readonly string[] {
   return [
     ...(Binds ?? []).flatMap((bind) => bindSource.exec(bind)?.[0] ?? []),
     ...(Mounts ?? []).flatMap(({ Type, Source }) =>
@@ -55,7 +55,7 @@ export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
 
 /** Whether a container or `HostConfig` mounts a relay socket, which proxies to skepd's API. */
 export const mountsRelay = (config: WithMounts): boolean =>
-  bindSources(config).some((source) => userSource(source) !== source)
+  listBindSources(config).some((source) => userSource(source) !== source)
 
 /** Replaces the source of each bind mount. Targets and options are unchanged. */
 export function mapBindSources<T extends WithMounts>(config: T, map: (source: string) => string): T {

@@ -10,7 +10,7 @@ import { readStack } from '../../../../src/routes/progress/read.js'
 import type { TaskError } from '../../../../src/worker/executor/interface.js'
 import {
   exitError,
-  lastCheckText,
+  formatLastCheck,
   noSuchImage,
   outOfMemoryError,
   startError,
@@ -32,7 +32,7 @@ for (const [kind, error, text, exitCode] of [
   ['job-failed', exitError(1), 'exited with code 1 on node001', 1],
   [
     'unhealthy',
-    unhealthyError(0, lastCheckText('500')),
+    unhealthyError(0, formatLastCheck('500')),
     'failed its health check on node001 (last check: 500)',
     0,
   ],

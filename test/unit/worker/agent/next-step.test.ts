@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { failedState, nextStep, type Step } from '../../../../src/worker/agent/next-step.js'
+import { failedState, planNextStep, type Step } from '../../../../src/worker/agent/next-step.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 
 function said(step: Step): string {
@@ -12,7 +12,7 @@ function way(desired: TaskState, from: TaskState = TaskState.Assigned): string[]
   const steps: string[] = []
   let observed = from
   for (;;) {
-    const step = nextStep(observed, desired)
+    const step = planNextStep(observed, desired)
     if (step.kind === 'idle') return steps
     assert.ok(step.state > observed, 'states only grow')
     steps.push(said(step))

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { planMesh, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { allEntries } from '../../../../src/worker/dataplane/plan/desired.js'
 import { collide } from '../../../../src/worker/dataplane/plan/published.js'
-import { vxlanSenderRules } from '../../../../src/worker/dataplane/plan/vxlan-senders.js'
+import { buildVxlanSenderRules } from '../../../../src/worker/dataplane/plan/vxlan-senders.js'
 import { dualStackGateway, ipv4Gateway } from '../../../lib/network/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/fakes/network-tables.js'
 
@@ -45,13 +45,13 @@ test("untrusted packets are dropped for Skep's range of VXLAN IDs, and for lower
   const tables = networkTables(
     [4097, 2 ** 23, 2 ** 23 + 1].map((vxlanId) => networkTable({ id: `n${vxlanId}`, vxlanId })),
   )
-  assert.match(vxlanSenderRules(tables, underlay).join(''), /@th,96,24 { 8388608-16777215, 4097 } drop/)
+  assert.match(buildVxlanSenderRules(tables, underlay).join(''), /@th,96,24 { 8388608-16777215, 4097 } drop/)
 })
 
 test('real peers are trusted at their address, and in the tunnel if a network is encrypted', () => {
   const rules = (encrypted: boolean, device?: string) => {
     const tables = networkTables([networkTable({ id: 'a' }), networkTable({ id: 'b', encrypted })])
-    return vxlanSenderRules({ ...tables, nodes }, { ...underlay, ...(device && { device }) }).join('')
+    return buildVxlanSenderRules({ ...tables, nodes }, { ...underlay, ...(device && { device }) }).join('')
   }
   assert.match(rules(false), /elements = { 192.0.2.2 : 5b01:2 }/)
   assert.match(rules(true), /elements = { 192.0.2.2 : 5b01:2, 243.0.0.2 : 5b02:2 }/)

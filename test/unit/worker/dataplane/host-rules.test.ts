@@ -15,10 +15,10 @@ import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/wo
 import {
   claimKey,
   isPort,
-  meshAddresses,
+  listMeshAddresses,
   type HeldAddresses,
 } from '../../../../src/worker/dataplane/plan/published.js'
-import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
+import { buildSampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/network/gateway.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/fakes/network-tables.js'
 
@@ -117,7 +117,7 @@ test('every nftables object is well-formed, defined if it is used, and used if i
     hostOf().nftables,
     hostOf({ tables: undefined }).nftables,
     planOf({ tables: undefined }).nftables,
-    ...sampleRules({ ipv6: true, idleTimeouts: true }),
+    ...buildSampleRules({ ipv6: true, idleTimeouts: true }),
   ]
   for (const nftables of rulesets) {
     const objects = objectsIn(nftables)
@@ -135,7 +135,7 @@ test('every nftables object is well-formed, defined if it is used, and used if i
 })
 
 test('the sample rules use each feature that a host has, and no other', () => {
-  const [host = '', inGateway = '', overlay = ''] = sampleRules({ ipv6: true, idleTimeouts: true })
+  const [host = '', inGateway = '', overlay = ''] = buildSampleRules({ ipv6: true, idleTimeouts: true })
   const mesh = host + inGateway
   const meshFeatures = [
     'tcp dnat ip to numgen inc mod 2 map { 0 : 172.18.0.3, 1 : 241.0.0.12 } : 80',
@@ -158,7 +158,7 @@ test('the sample rules use each feature that a host has, and no other', () => {
   ]
   for (const feature of meshFeatures) assert.ok(mesh.includes(feature), feature)
   for (const feature of overlayFeatures) assert.ok(overlay.includes(feature), feature)
-  assert.doesNotMatch(sampleRules({ ipv6: false, idleTimeouts: false }).join(), /ct timeout|fd00|fd18/)
+  assert.doesNotMatch(buildSampleRules({ ipv6: false, idleTimeouts: false }).join(), /ct timeout|fd00|fd18/)
 })
 
 test('the peers of the mesh are the real nodes that the VXLAN device can reach', () => {
@@ -358,11 +358,11 @@ test('a host-mode port leads only to its own container, and containers can share
 test('a task has a mesh address only if its IPv4 address is inside the first 2^24 of the subnet', () => {
   const subnets = ['fd00::/64', '10.0.0.0/7'].map((subnet) => ({ subnet, gateway: '' }))
   const { network } = networkTable({ id: 'ingress', subnets })
-  const addressesOf = (...addresses: string[]) => meshAddresses(network, endpoint('t', addresses), true)
+  const addressesOf = (...addresses: string[]) => listMeshAddresses(network, endpoint('t', addresses), true)
   assert.deepEqual(addressesOf('fd00::1', '10.2.0.3'), ['241.2.0.3', `${prefix6}:1::2:3`])
   for (const address of ['10.0.0.0', '11.0.0.0', '9.0.0.1', 'fd00::1'])
     assert.deepEqual(addressesOf(address), [])
-  assert.deepEqual(meshAddresses({ ...network, subnets: [] }, task(1), true), [])
+  assert.deepEqual(listMeshAddresses({ ...network, subnets: [] }, task(1), true), [])
   assert.deepEqual([0, 1, 65_535, 65_536].map(isPort), [false, true, true, false])
 })
 

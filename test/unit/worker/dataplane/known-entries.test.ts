@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   changesBetween,
-  differences,
+  listDifferences,
   withoutDevices,
 } from '../../../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
-import { operationText } from '../../../../src/worker/dataplane/netlink/entries.js'
+import { formatOperation } from '../../../../src/worker/dataplane/netlink/entries.js'
 import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
 import {
   emptyNamespace,
@@ -72,7 +72,7 @@ test('a container keeps its route when an earlier one with the same address is r
   assert.doesNotMatch(
     known
       .advance(plan([successor]), none)
-      .remove.map(operationText)
+      .remove.map(formatOperation)
       .join(),
     /route/,
   )
@@ -110,8 +110,8 @@ test('an entry whose value changes is replaced in place', () => {
       forwarding: [{ device: 'skmesh', mac: '09', destination: `10.0.0.${last}` }],
     })
   const { prepare, add, ...rest } = changesBetween(entries(1450, 1), entries(1400, 2))
-  assert.deepEqual(prepare.map(operationText), ['set sysctl net.ipv6.neigh.default.a 2'])
-  assert.deepEqual(add.map(operationText), [
+  assert.deepEqual(prepare.map(formatOperation), ['set sysctl net.ipv6.neigh.default.a 2'])
+  assert.deepEqual(add.map(formatOperation), [
     'set MTU skmesh 1400',
     'set sysctl net.ipv6.neigh.skmesh.a 2',
     'set neighbour 10.0.0.9 dev skmesh lladdr 02',
@@ -145,7 +145,7 @@ test('each kind of entry has a name in the differences', () => {
     (family) => ({ family, priority: 1, mark: 0, mask: 0, action: 'nop' }) as const,
   )
   const desired = desiredEntries({ ...plan([first], { kind: 'bridge', name: 'skhost' }), rules })
-  assert.deepEqual(differences(desiredEntries(emptyNamespace), desired), [
+  assert.deepEqual(listDifferences(desiredEntries(emptyNamespace), desired), [
     'missing link skhost type bridge',
     'missing MTU skhost 1500',
     'missing sysctl net.ipv4.conf.skg1.rp_filter 2',

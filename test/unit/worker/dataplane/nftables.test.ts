@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import {
   comparable,
   nftObjects,
-  objectDifferences,
+  listObjectDifferences,
   replacingScript,
   updatingScript,
 } from '../../../../src/worker/dataplane/apply/nftables.js'
@@ -73,8 +73,8 @@ test('listings of two namespaces may differ in the order of elements and in defa
       nftObjects(`set sk_a {\nelements = { ${elements} }\n}\nct timeout sk_b {\npolicy = { ${policy} }\n}\n`),
     )
   const expected = listing('1, 2,\n3', 'established : 5s')
-  assert.deepEqual(objectDifferences(listing('3, 1,\n2', 'established : 5s, close : 1s'), expected), [])
-  assert.deepEqual(objectDifferences(listing('3, 1', 'established : 5s'), expected), [
+  assert.deepEqual(listObjectDifferences(listing('3, 1,\n2', 'established : 5s, close : 1s'), expected), [])
+  assert.deepEqual(listObjectDifferences(listing('3, 1', 'established : 5s'), expected), [
     'missing nftables set sk_a: 2',
   ])
 })
@@ -88,12 +88,12 @@ test('a change that is impossible in place replaces the whole table', () => {
 
 test('a difference names the individual rule', () => {
   const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
-  assert.deepEqual(objectDifferences(listing('accept'), listing('drop')), [
+  assert.deepEqual(listObjectDifferences(listing('accept'), listing('drop')), [
     'missing nftables chain sk_svc-a: drop',
     'foreign nftables chain sk_svc-a: accept',
   ])
-  assert.deepEqual(objectDifferences(new Map(), listing('drop')), ['missing nftables table inet skep'])
-  assert.deepEqual(objectDifferences(listing('drop'), listing('drop')), [])
+  assert.deepEqual(listObjectDifferences(new Map(), listing('drop')), ['missing nftables table inet skep'])
+  assert.deepEqual(listObjectDifferences(listing('drop'), listing('drop')), [])
 })
 
 test('removed objects are emptied first, and chains are deleted before the objects that they may use', () => {
@@ -120,7 +120,7 @@ test('a timeout object cannot change in place, even beside a chain that can', ()
 test('a difference names a missing chain, a foreign chain, and rules in another order', () => {
   const actual = nftObjects(nftChain('sk_a', ['drop', 'accept']) + nftChain('sk_other', []))
   const desired = nftObjects(nftChain('sk_a', ['accept', 'drop']) + nftChain('sk_b', []))
-  assert.deepEqual(objectDifferences(actual, desired), [
+  assert.deepEqual(listObjectDifferences(actual, desired), [
     'changed nftables chain sk_a: another order',
     'missing nftables chain sk_b',
     'foreign nftables chain sk_other',

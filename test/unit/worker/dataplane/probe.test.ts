@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { beforeEach, mock, test } from 'node:test'
 import { probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
 import { CommandError, type CommandRunner } from '../../../../src/worker/dataplane/apply/command-runner.js'
-import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
+import { buildSampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
@@ -162,7 +162,7 @@ test('each check of nftables loads the rules of its own feature only', async () 
     ['nftables6', true, false],
     ['timeouts', false, true],
   ] as const)
-    for (const rules of sampleRules({ ipv6, idleTimeouts }))
+    for (const rules of buildSampleRules({ ipv6, idleTimeouts }))
       assert.ok(check(name).includes(`{\n${rules}}`), name)
   assert.match(check('broadcast'), /"ve0" dup to 10\.0\.0\.2/)
 })

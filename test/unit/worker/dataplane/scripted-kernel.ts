@@ -1,7 +1,7 @@
 import { KernelError, type Kernel, type Listing } from '../../../../src/worker/dataplane/apply/kernel.js'
 import type { ConntrackEntry, Tuple } from '../../../../src/worker/dataplane/netlink/conntrack.js'
 import {
-  operationText,
+  formatOperation,
   sysctlEntry,
   describeEntry,
   type Link,
@@ -29,7 +29,7 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
   async change(namespace: string | undefined, operations: readonly KernelOperation[]) {
     const failures = new Map<KernelOperation, KernelError>()
     for (const operation of operations)
-      await this.#record(namespace, operationText(operation)).catch((error: KernelError) =>
+      await this.#record(namespace, formatOperation(operation)).catch((error: KernelError) =>
         failures.set(operation, error),
       )
     return failures

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DataPathFault, DataPathNode } from '../../../../src/model/networks/data-path.js'
 import { FaultWatch } from '../../../../src/worker/doctor/packets/network-examiner.js'
-import { nodeProbes } from '../../../../src/worker/doctor/packets/plan.js'
+import { buildNodeProbes } from '../../../../src/worker/doctor/packets/plan.js'
 import type { ProbeGoal, PathProbeResult } from '../../../../src/worker/doctor/packets/probe.js'
 import { legacyRule } from '../../../../src/worker/doctor/packets/rules.js'
 import type { PacketEnd } from '../../../../src/worker/doctor/packets/tracer.js'
@@ -95,7 +95,7 @@ test('each node watches those that follow it, in the mesh and in an encrypted ne
     gatewayNamespace: '/out',
   }
   assert.deepEqual(
-    nodeProbes(topology, 2).map(({ packets: [one], udpPort }) => [one.namespace, one.address, udpPort]),
+    buildNodeProbes(topology, 2).map(({ packets: [one], udpPort }) => [one.namespace, one.address, udpPort]),
     [
       ['/out', '240.0.0.4', 4789],
       ['/out', '240.0.0.1', 4789],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { stopTimeoutSeconds } from '../../../../src/model/tasks/task-predicates.js'
 import { parsePairs } from '../../../../src/model/text/key-value.js'
-import { containerConfig, familiarImage } from '../../../../src/worker/executor/container-config.js'
+import { buildContainerConfig, familiarImage } from '../../../../src/worker/executor/container-config.js'
 import { checkMountOptions } from '../../../../src/worker/executor/dockerd/old-engines.js'
 import { forPodman } from '../../../../src/worker/executor/dockerd/podman.js'
 import { parseGenericResources } from '../../../../src/worker/executor/generic-resources.js'
@@ -22,12 +22,12 @@ describe('container of a task', () => {
   })
 
   it('uses Command as the entrypoint, and Args as the arguments', () => {
-    const { Entrypoint, Cmd } = containerConfig(task({ Command: ['a'], Args: ['b'] }), dependencies)
+    const { Entrypoint, Cmd } = buildContainerConfig(task({ Command: ['a'], Args: ['b'] }), dependencies)
     assert.deepEqual([Entrypoint, Cmd], [['a'], ['b']])
-    const alone = containerConfig(task({ Args: ['b'] }), dependencies)
+    const alone = buildContainerConfig(task({ Args: ['b'] }), dependencies)
     assert.deepEqual([alone.Entrypoint, alone.Cmd], [undefined, ['b']])
     const cleared = (Args: string[]) =>
-      containerConfig(task({ Command: [''], Args }), dependencies).Entrypoint
+      buildContainerConfig(task({ Command: [''], Args }), dependencies).Entrypoint
     assert.deepEqual([cleared([]), cleared(['b'])], [[], ['']])
   })
 
@@ -41,17 +41,20 @@ describe('container of a task', () => {
       target: `/${name}`,
     }))
     const migrated = { imageId: 'sha256:old', volumes }
-    const { Image, HostConfig } = containerConfig(task({ Mounts }, { migrated }), dependencies)
+    const { Image, HostConfig } = buildContainerConfig(task({ Mounts }, { migrated }), dependencies)
     assert.equal(Image, 'sha256:old')
     assert.deepEqual(
       HostConfig?.Mounts?.map(({ Source, Target }) => `${Source} ${Target}`),
       ['old-declared /declared/', 'named /named', 'old-of-image /of-image'],
     )
-    assert.equal(containerConfig(task({}, { migrated: { volumes } }), dependencies).Image, 'nginx:latest')
+    assert.equal(
+      buildContainerConfig(task({}, { migrated: { volumes } }), dependencies).Image,
+      'nginx:latest',
+    )
   })
 
   it('has the labels of the spec, overridden by the system labels', () => {
-    const { Labels } = containerConfig(
+    const { Labels } = buildContainerConfig(
       task({ Labels: { a: 'b', 'com.docker.swarm.task.id': 'forged' } }),
       dependencies,
     )
@@ -72,7 +75,7 @@ describe('container of a task', () => {
       { Protocol: 'udp', TargetPort: 53, PublishMode: 'host' },
       { Protocol: 'tcp', TargetPort: 443, PublishedPort: 8443, PublishMode: 'ingress' },
     ]
-    const { HostConfig, ExposedPorts } = containerConfig(
+    const { HostConfig, ExposedPorts } = buildContainerConfig(
       task({}, { endpoint: { spec: {}, ports, virtualIPs: [] } }),
       dependencies,
     )
@@ -89,7 +92,7 @@ describe('container of a task', () => {
       Reservations: { NanoCPUs: 9e9, MemoryBytes: 9 },
       SwapBytes: 24,
     }
-    const { HostConfig } = containerConfig(task({}, {}, { Resources }), dependencies)
+    const { HostConfig } = buildContainerConfig(task({}, {}, { Resources }), dependencies)
     assert.equal(HostConfig?.Memory, 1000)
     assert.equal(HostConfig?.MemorySwap, 1024)
     assert.equal(HostConfig?.NanoCpus, 1.5e9)
@@ -103,7 +106,7 @@ describe('container of a task', () => {
       { NamedResourceSpec: { Kind: 'gpu', Value: 'u2' } },
       { DiscreteResourceSpec: { Kind: 'ssd', Value: 3 } },
     ]
-    const { Env } = containerConfig(
+    const { Env } = buildContainerConfig(
       task({ Env: ['A=b'] }, { assignment: { genericResources } }),
       dependencies,
     )
@@ -111,7 +114,7 @@ describe('container of a task', () => {
   })
 
   it('has hosts, security options and the log driver in the format of the engine', () => {
-    const { HostConfig } = containerConfig(
+    const { HostConfig } = buildContainerConfig(
       task(
         {
           Hosts: ['1.2.3.4 a b', '::1 c'],
@@ -144,7 +147,7 @@ describe('container of a task', () => {
       Healthcheck: { Interval: 1e9 },
       Mounts: [{ Type: 'volume', Source: 'v', Target: '/v', VolumeOptions: volume }],
     }
-    const { HostConfig, Healthcheck } = containerConfig(
+    const { HostConfig, Healthcheck } = buildContainerConfig(
       task(container, { logDriver: { Options } }),
       dependencies,
     )
@@ -164,18 +167,21 @@ describe('container of a task', () => {
     [{ Type: 'odd', Target: '/b' }, 'invalid mount type: odd'],
   ] as const) {
     it(`is rejected: ${message}`, () => {
-      assert.throws(() => containerConfig(task({ Mounts: [mount] }), dependencies), new TaskError(message))
+      assert.throws(
+        () => buildContainerConfig(task({ Mounts: [mount] }), dependencies),
+        new TaskError(message),
+      )
     })
   }
 
   it('is rejected with GPUs on Podman, which would ignore them', () => {
     const labels = { 'skep.gpus': 'all' }
-    const body = containerConfig(task({}, { serviceAnnotations: { name: 'web', labels } }), dependencies)
+    const body = buildContainerConfig(task({}, { serviceAnnotations: { name: 'web', labels } }), dependencies)
     assert.throws(() => forPodman(body), { name: 'TaskError', message: /^Podman takes no GPUs/ })
   })
 
   it('has no variable without a value on Podman, which would copy its own', () => {
-    const body = containerConfig(task({ Env: ['A=1', 'REGISTRY_PASSWORD', 'B='] }), dependencies)
+    const body = buildContainerConfig(task({ Env: ['A=1', 'REGISTRY_PASSWORD', 'B='] }), dependencies)
     assert.deepEqual(forPodman(body).Env, ['A=1', 'B='])
   })
 
@@ -193,7 +199,7 @@ describe('container of a task', () => {
 
   it('is rejected with an error that names a malformed template', () => {
     assert.throws(
-      () => containerConfig(task({ Hostname: '{{.Nope}}' }), dependencies),
+      () => buildContainerConfig(task({ Hostname: '{{.Nope}}' }), dependencies),
       /expanding hostname failed/,
     )
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { TSchema } from 'typebox'
-import { containerConfig } from '../../../../src/worker/executor/container-config.js'
+import { buildContainerConfig } from '../../../../src/worker/executor/container-config.js'
 import { optionNames } from '../../../../src/model/labels/container-options.js'
 import { TaskSpecSchema } from '../../../../src/model/spec/index.js'
 import { containerDifferences } from '../../../conformance/containers/accepted.js'
@@ -14,7 +14,7 @@ for (const { name, container, template, config, hostConfig } of newerCases) {
   test(`a container matches that of a current Docker: ${name}`, () => {
     const serviceAnnotations = { name: 'web', labels: { path: '/of/label' } }
     const made = task(container ?? {}, { serviceAnnotations }, template)
-    const { HostConfig, ...rest } = containerConfig(made, dependencies)
+    const { HostConfig, ...rest } = buildContainerConfig(made, dependencies)
     assertFields(rest, config)
     assertFields(HostConfig ?? {}, hostConfig)
   })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  awaitedPorts,
+  listAwaitedPorts,
   checkPorts,
   type DialledPort,
 } from '../../../../src/worker/executor/dockerd/port-check.js'
@@ -69,10 +69,10 @@ test('some published ports may stay closed, but the port of a route may not', ()
 
 test("another open port does not make up for the predecessor's main port, while that is still published", () => {
   const [main, metrics] = [published('tcp/3000'), published('tcp/9090')]
-  const both = awaitedPorts([main, metrics], 3000)
+  const both = listAwaitedPorts([main, metrics], 3000)
   assert.equal(verdict(both, ['0.0.0.0 tcp/9090']), 'listens on 9090, not on 3000')
   assert.equal(verdict(both, ['0.0.0.0 tcp/3000']), 'ready')
-  assert.equal(verdict(awaitedPorts([metrics], 3000), ['0.0.0.0 tcp/9090']), 'ready')
+  assert.equal(verdict(listAwaitedPorts([metrics], 3000), ['0.0.0.0 tcp/9090']), 'ready')
 })
 
 test('a container without dialled ports has a fault only if it listens on loopback alone', () => {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/services/template.js'
-import { containerConfig } from '../../../../src/worker/executor/container-config.js'
+import { buildContainerConfig } from '../../../../src/worker/executor/container-config.js'
 import { dependencies, task } from './builders.js'
 
 const Secrets = [{ SecretID: 'id', File: { Name: 'db' } }]
 const expand = (value: string, data: string) =>
-  containerConfig(task({ Env: [`A=${value}`], Secrets }), {
+  buildContainerConfig(task({ Env: [`A=${value}`], Secrets }), {
     ...dependencies,
     secret: () => ({ name: 'shop_db', data: Buffer.from(data) }),
   }).Env

@@ -106,7 +106,7 @@ export class DnsMonitor {
     const sandbox = this.#sandboxes.get(request.sandbox)?.desired
     if (sandbox === undefined) throw new Error('unknown sandbox')
     const upstreams = listUpstreams(sandbox, {
-      hostServers: hostResolvers(),
+      hostServers: listHostResolvers(),
       hasLocalNetwork: sandbox.isInternal && (await hasLocalNetwork(sandbox)),
     })
     const upstream = upstreams.at(request.index)
@@ -132,7 +132,7 @@ export class DnsMonitor {
  * Returns the host's DNS servers as the C library chooses them: the first three, or else the host itself. It reads the
  * file each time, because DHCP clients and VPNs replace it.
  */
-export function hostResolvers(path = '/etc/resolv.conf'): readonly string[] {
+export function listHostResolvers(path = '/etc/resolv.conf'): readonly string[] {
   const servers = tryOr('', () => readFileSync(path, 'utf8'))
     .split('\n')
     .map((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? '')

@@ -26,7 +26,7 @@ export const removeRedirect = [commands.addTable(table), commands.deleteTable(ta
  * their queries to the old one, so each UDP port gets its own conntrack zone. The zone applies only to queries, so late
  * responses from the old port still arrive.
  */
-export function redirectRules(ports: Readonly<Record<DnsTransport, number>>): readonly NetlinkRequest[] {
+export function buildRedirectRules(ports: Readonly<Record<DnsTransport, number>>): readonly NetlinkRequest[] {
   const { ipSaddrIsNot, ipDaddr, dport, ctOriginalZoneSet, dnatTo } = statements
   const query = (transport: DnsTransport) => [
     ...ipSaddrIsNot(forwarderAddress),
@@ -44,7 +44,7 @@ export function redirectRules(ports: Readonly<Record<DnsTransport, number>>): re
   ]
 }
 
-/** A sample ruleset. Loading it with `nft` tests whether the kernel has the features that `redirectRules` needs. */
+/** A sample ruleset. Loading it with `nft` tests whether the kernel has the features that `buildRedirectRules` needs. */
 export const redirectSample = `table ip ${table} {
   chain sk_zone {
     type filter hook output priority -300;

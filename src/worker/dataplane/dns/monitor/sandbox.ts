@@ -11,7 +11,7 @@ import type { Channel } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
 import type { DnsServerRequest } from '../protocol.js'
 import { commitNftables } from './nftables.js'
-import { redirectRules, removeRedirect } from './redirect.js'
+import { buildRedirectRules, removeRedirect } from './redirect.js'
 import { bindUdp, isLoopbackUp, listenTcp } from './sockets.js'
 
 /**
@@ -116,7 +116,7 @@ export class ServedSandbox {
   async #open(): Promise<void> {
     try {
       const [udp, tcp] = [await this.#listen(bindUdp), await this.#listen(listenTcp)]
-      this.#commit(redirectRules({ udp, tcp }))
+      this.#commit(buildRedirectRules({ udp, tcp }))
     } catch (error) {
       await this.#close()
       throw error

@@ -9,7 +9,7 @@ import {
 import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src/model/objects.js'
 import { proxyNetwork } from '../../../../../src/model/services/sites.js'
 import { TaskState } from '../../../../../src/model/tasks/task-state.js'
-import { proxyNetworkRules } from '../../../../../src/worker/dataplane/plan/proxy-network.js'
+import { buildProxyNetworkRules } from '../../../../../src/worker/dataplane/plan/proxy-network.js'
 import { aNetwork, aNode } from '../../../../lib/fakes/builders.js'
 import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
@@ -244,7 +244,7 @@ test('a proxy on a node that is away reaches only the tasks from before', () => 
       row('10.0.0.3', { clusterMs: 49 }),
       row('10.0.0.4', { clusterMs: 51 }),
     ]
-    return proxyNetworkRules(rows, { nodes: new Map(), silent: new Set() })
+    return buildProxyNetworkRules(rows, { nodes: new Map(), silent: new Set() })
       .join()
       .match(/10\.0\.0\.2 \. [\d.]+/g)
   }

@@ -11,7 +11,7 @@ import koffi from 'koffi'
 import { diffDns } from '../../../../../src/worker/dataplane/dns/change.js'
 import { Channel, closeSocket } from '../../../../../src/worker/dataplane/dns/channel.js'
 import { emptyDnsConfig, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
-import { DnsMonitor, hostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
+import { DnsMonitor, listHostResolvers } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 import type {
   DialRequest,
   DialResponse,
@@ -432,10 +432,10 @@ test("the host's resolvers are the first three in its current file, or else the 
   const directory = mkdtempSync(join(tmpdir(), 'skep-resolvers-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const path = join(directory, 'resolv.conf')
-  assert.deepEqual(hostResolvers(path), ['127.0.0.1'])
+  assert.deepEqual(listHostResolvers(path), ['127.0.0.1'])
   writeFileSync(
     path,
     '# nameserver ::9\nnameserver name\n nameserver  ::1\nnameserver ::2\nnameserver ::3\nnameserver ::4',
   )
-  assert.deepEqual(hostResolvers(path), ['::1', '::2', '::3'])
+  assert.deepEqual(listHostResolvers(path), ['::1', '::2', '::3'])
 })

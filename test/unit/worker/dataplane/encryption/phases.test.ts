@@ -4,7 +4,7 @@ import { encryptionPhases, type EncryptionPhase } from '../../../../../src/model
 import { changesBetween } from '../../../../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../../../../src/worker/dataplane/apply/entries.js'
 import { planOverlay } from '../../../../../src/worker/dataplane/plan/overlay.js'
-import { vxlanSenderRules } from '../../../../../src/worker/dataplane/plan/vxlan-senders.js'
+import { buildVxlanSenderRules } from '../../../../../src/worker/dataplane/plan/vxlan-senders.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 
 const nodes = new Map(
@@ -43,7 +43,7 @@ test('each phase accepts what its neighbours send, and only "on" refuses clear t
 })
 
 test('the host of an encrypted swarm trusts no VXLAN from outside the tunnel, and sends none', () => {
-  const rules = vxlanSenderRules({ ...networkTables([table]), nodes }, underlayIn('on')).join('')
+  const rules = buildVxlanSenderRules({ ...networkTables([table]), nodes }, underlayIn('on')).join('')
   assert.deepEqual(rules.match(/\S+(?= jump sk_tag)/g), ['"skwg*"'])
   assert.match(rules, /oifname != "skwg\*" udp dport 4789 .* drop/)
 })
