@@ -13,7 +13,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { stackLabel } from '../model/stacks/stack.js'
 import { listDeployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { ServiceNote } from '../compose/service-note.js'
-import { composeServiceLabel, findExplicitName, volumesFromLabel } from '../model/stacks/container-names.js'
+import { findExplicitName, translatedLabels } from '../model/stacks/container-names.js'
 
 /** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
 interface Placed {
@@ -168,7 +168,7 @@ export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolea
 }
 
 /** The container labels that the user has not written. */
-const generatedLabels = [stackLabel, composeServiceLabel, volumesFromLabel]
+const generatedLabels = [stackLabel, ...translatedLabels]
 
 /**
  * True if a reverse proxy may discover the service. Traefik and others read container labels, and nginx-proxy reads

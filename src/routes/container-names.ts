@@ -11,6 +11,7 @@ import {
   composeProjectLabel,
   composeServiceLabel,
   findComposeName,
+  showServiceLabel,
   type ComposeName,
 } from '../model/stacks/container-names.js'
 import { stackLabel } from '../model/stacks/stack.js'
@@ -101,7 +102,13 @@ export class ContainerNames {
    * @throws {SwarmError} AlreadyExists.
    */
   mustBeFree(access: RequestAccess, name: string, project?: string): void {
-    for (const { task } of this.#findOwners(access, name.replace(/^\//, ''))) {
+    const wanted = name.replace(/^\//, '')
+    const owners = [...this.#findOwners(access, wanted)]
+    // Compose 1.x joins the parts of a default name with underscores.
+    const [, key, number] = /^(.+)_(\d+)$/.exec(wanted.slice(`${project}_`.length)) ?? []
+    if (project !== undefined && wanted === `${project}_${key}_${number}`)
+      owners.push(...this.#findOwners(access, `${project}-${key}-${number}`))
+    for (const { task } of owners) {
       const { name: service, labels } = task.serviceAnnotations
       const isReserved = task.nodeId === this.#backend.swarm.status().nodeId && !(confinedLabel in labels)
       const isSameProject = project !== undefined && project === labels[stackLabel]
@@ -182,7 +189,7 @@ export class ContainerNames {
 
 /** Whether a container's labels name the same Compose project and service as those of a task. */
 function isSameService(task: KnownTask['task'], labels: ContainerSummary['Labels']): boolean {
-  const own = composeLabels(task)
+  const own = showServiceLabel(composeLabels(task))
   return [composeProjectLabel, composeServiceLabel].every((key) => key in own && labels?.[key] === own[key])
 }
 

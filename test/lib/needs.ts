@@ -14,7 +14,7 @@ import { online } from './runner/sandbox.js'
  * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
  * `socket-activation`: systemd's tool that passes a socket to a program;
  * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler;
- * `docker-py`: Docker's SDK for the system's Python;
+ * `docker-py`: Docker's SDK for the system's Python; `compose-v1`: Debian's `docker-compose`;
  * `ssh`, `rpm`, `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
@@ -46,6 +46,7 @@ export type Need =
   | 'musl'
   | 'python'
   | 'docker-py'
+  | 'compose-v1'
   | 'go'
   | 'java'
   | 'rust'
@@ -186,6 +187,8 @@ function lacking(need: Need): string | undefined {
       return spawnSync('/usr/bin/python3', ['-c', 'import docker']).status === 0
         ? undefined
         : 'python3-docker not found'
+    case 'compose-v1':
+      return without('docker-compose')
     case 'go':
       return without('go')
     case 'java':

@@ -4,6 +4,7 @@ import { affinityTerms } from '../../model/labels/affinity.js'
 import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
+import { serviceKeyLabel, translatedLabels } from '../../model/stacks/container-names.js'
 import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
 import { readSecretCertificate } from '../policy/certificate-secret.js'
 import { keptProjectPaths } from './host-path-rules.js'
@@ -176,10 +177,16 @@ function proxyRule(key: string): Rule<string> {
   }
 }
 
+/** The value becomes part of a container's name. */
+const serviceKeyRule: Rule<string> = (value) =>
+  /^[\w.-]+$/.test(value) ? undefined : refuse('it is not the name of a service', 'Remove the label')
+
 function labelRule(key: string, skepRule: Rule<string>, otherRule: Rule<string>): Rule<string> {
   if (key === stackLabel) return (value, scope) => only(scope.stack)(value, scope)
   if (key.startsWith('skep.')) return skepRule
   if (/^(traefik|caddy)/i.test(key)) return long(proxyRule(key), 4096)
+  if (key === serviceKeyLabel) return serviceKeyRule
+  if (translatedLabels.includes(key)) return otherRule
   const isReserved =
     key !== stackImageLabel && /^(com\.docker|io\.podman|io\.containers|run\.oci)\./.test(key)
   return isReserved ? never('is reserved for the engine') : otherRule

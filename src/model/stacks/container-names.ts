@@ -8,11 +8,22 @@ import type { TaskSpec } from '../spec/index.js'
 import { stackLabel } from './stack.js'
 
 export const composeProjectLabel = 'com.docker.compose.project'
-/** A spec has this container label only if the service's name in the swarm differs from its name in the file. */
 export const composeServiceLabel = 'com.docker.compose.service'
+/**
+ * A container label with the service's name in its Compose file. A spec has it only if the name in the swarm differs.
+ *
+ * Skep's API shows it as `composeServiceLabel`. The engine must not have that label, because the `down` of Compose before
+ * 2.16 removes every container with a project and a service. Behaviour: docker/compose 1.29 compose/project.py.
+ */
+export const serviceKeyLabel = 'com.docker.skep.compose-service'
 /** A container label with the service's `volumes_from`, as service names of the swarm: `shop_a,shop_b:ro`. */
 export const volumesFromLabel = 'com.docker.skep.volumes-from'
+/** A container label with the service's `expose`: `80,53/udp,8000-8010`. */
+export const exposeLabel = 'com.docker.skep.expose'
+/** The container labels that carry parts of a Compose file for which a spec has no field. */
+export const translatedLabels: readonly string[] = [serviceKeyLabel, volumesFromLabel, exposeLabel]
 
+type Labels = Readonly<Record<string, string>>
 type Annotated = Pick<Task, 'serviceAnnotations'> & { readonly spec: TaskSpec }
 
 /** The name that Compose would give to a task's container. */
@@ -23,16 +34,22 @@ export interface ComposeName {
 }
 
 /**
- * Returns Compose's labels for the container of a task that `skep deploy` has created.
+ * Returns the project and service labels for the container of a task that `skep deploy` has created.
  *
  * Never add `config-hash` or `oneoff`. Compose lists its own containers by these two labels, and would then start, stop
  * and remove tasks. Behaviour: docker/compose pkg/compose/containers.go and start.go.
  */
-export function composeLabels(task: Annotated & Pick<Task, 'origin'>): Readonly<Record<string, string>> {
+export function composeLabels(task: Annotated & Pick<Task, 'origin'>): Labels {
   const { labels } = task.serviceAnnotations
   const stack = labels[stackLabel]
   if (task.origin?.fromCompose !== true || stack === undefined || oneOffLabel in labels) return {}
-  return { [composeProjectLabel]: stack, [composeServiceLabel]: findServiceKey(task, stack) }
+  return { [composeProjectLabel]: stack, [serviceKeyLabel]: findServiceKey(task, stack) }
+}
+
+/** Returns the labels of an engine's container as Skep's API shows them. */
+export function showServiceLabel(labels: Labels): Labels {
+  const { [serviceKeyLabel]: key, ...others } = labels
+  return key === undefined ? labels : { ...others, [composeServiceLabel]: key }
 }
 
 /** Returns the `container_name` of a task's service, unless it has only Compose's default name. */
@@ -65,7 +82,7 @@ function formatDefaultName(task: Annotated, stack: string, number: number): stri
 
 /** Returns the service's name in its Compose file. */
 function findServiceKey({ spec, serviceAnnotations: { name } }: Annotated, stack: string): string {
-  const key = ownValue(spec.ContainerSpec?.Labels, composeServiceLabel)
+  const key = ownValue(spec.ContainerSpec?.Labels, serviceKeyLabel)
   if (key !== undefined) return key
   return isNamedAfter(stack, name) ? name.slice(stack.length + 1) : name
 }

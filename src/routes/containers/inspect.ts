@@ -10,7 +10,7 @@ import { sendUnchecked } from '../http/response.js'
 import { parseBody, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { addBindings } from './host-ports.js'
-import { resolveNameFilters } from './name-rewriter.js'
+import { resolveNameFilters, addServiceLabel } from './name-rewriter.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { hideSecretValues } from './secret-variables.js'
 import { restoreUserSources } from './socket-mounts.js'
@@ -41,7 +41,7 @@ export function inspectRoutes(
 
   const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const url = await resolveNameFilters(context.names, request.access, request.url)
-    const { path, select } = await containerQuery(env, engine, url)
+    const { path, select } = await containerQuery(env, engine, url, request.headers['user-agent'])
     if (active().length === 0 && select === undefined) return forwardToEngine(engine, request, reply, path)
     return respond(reply, path, (content) => {
       const listed = content as readonly ListedContainer[]
@@ -57,7 +57,7 @@ export function inspectRoutes(
       if (response.status !== 200) return relay(reply, response)
       const inspected = hideSecretValues(restoreUserSources(parseBody(response) as InspectedContainer))
       // Clients use the ID for their next request, so take it from the store, not from the remote node's response.
-      const container = { ...inspected, Id: call.container.containerId }
+      const container = { ...addServiceLabel(inspected), Id: call.container.containerId }
       const view = request.access.localManager()?.view
       return sendUnchecked(reply, addTaskNetworking(container, view, call.container.task.id))
     }

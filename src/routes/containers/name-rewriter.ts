@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Filters } from '../../model/filters.js'
-import { volumesFromLabel } from '../../model/stacks/container-names.js'
+import { volumesFromLabel, serviceKeyLabel, showServiceLabel } from '../../model/stacks/container-names.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { CreateBody, HostConfig } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
@@ -18,7 +18,8 @@ import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
   return {
     isActive: () => names.listLocal().length > 0,
-    async inspect(container) {
+    async inspect(original) {
+      const container = addServiceLabel(original)
       const tasks = names.listLocal()
       const own = tasks.find(({ task }) => task.id === container.Config?.Labels?.[taskIdLabel])
       if (own === undefined) return container
@@ -30,7 +31,8 @@ export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
     async list(containers) {
       const taskIds = new Set(containers.map(({ Labels }) => Labels?.[taskIdLabel]))
       const owners = await names.listOwners(({ task }) => taskIds.has(task.id))
-      return containers.map((container) => {
+      return containers.map((original) => {
+        const container = original.Labels ? { ...original, Labels: showServiceLabel(original.Labels) } : original
         const owner = owners.get(container.Labels?.[taskIdLabel] ?? '')
         if (owner === undefined) return container
         const taskNames = owner.isExplicit ? [] : (container.Names ?? [])
@@ -38,6 +40,12 @@ export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
       })
     },
   }
+}
+
+export function addServiceLabel(container: InspectedContainer): InspectedContainer {
+  const { Config } = container
+  if (Config?.Labels?.[serviceKeyLabel] === undefined) return container
+  return { ...container, Config: { ...Config, Labels: showServiceLabel(Config.Labels) } }
 }
 
 /** Names the current containers of the services in `volumes_from`. acme-companion finds its proxy this way. */

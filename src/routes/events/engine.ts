@@ -3,7 +3,7 @@ import { DockerClient } from '../../client/client.js'
 import { readLines } from '../../client/multiplexed.js'
 import type { Env } from '../../env/env.js'
 import type { Filters } from '../../model/filters.js'
-import type { ComposeName } from '../../model/stacks/container-names.js'
+import { type ComposeName, composeServiceLabel, serviceKeyLabel } from '../../model/stacks/container-names.js'
 import { tryParseJson } from '../../model/text/json.js'
 import { Shape } from '../../model/validation/shape.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
@@ -12,17 +12,17 @@ import type { ContainerNames } from '../container-names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import type { Query } from '../http/query.js'
 import { localNetworks } from '../local-networks.js'
-import { addEngineNetworkIds } from '../swarm-filters.js'
+import { allowsService, filtersByService, toEngineFilters } from '../swarm-filters.js'
 
-/** Adapts a client's filters for the engine. Drops the filter `container`, which `createContainerEventRewriter` applies. */
+/** Adapts a client's filters for the engine. Drops those that `createContainerEventRewriter` applies. */
 export async function toEngineQuery(
   env: Env,
   engine: HostEngine,
   query: Query,
   filters: Filters,
 ): Promise<Query> {
-  if (!filters.has('network') && !filters.has('container')) return query
-  const { container: _container, ...others } = await addEngineNetworkIds(env, engine, filters)
+  if (!filters.has('network') && !filters.has('container') && !filtersByService(filters)) return query
+  const { container: _container, ...others } = await toEngineFilters(env, engine, filters)
   return { ...query, filters: JSON.stringify(others) }
 }
 
@@ -90,9 +90,9 @@ const eventShape = new Shape(
 )
 
 /**
- * Returns a function that puts a task's `container_name` into the engine's events, and returns undefined for an event
- * that the filter `container` excludes. The engine cannot apply that filter, because a Compose name passes from one
- * container to the next. Behaviour: moby daemon/events/filter.go.
+ * Returns a function that puts a task's `container_name` and Compose's service label into the engine's events. It
+ * returns undefined for an event that a filter for these excludes. The engine cannot apply the filter `container`, because
+ * a Compose name passes from one container to the next. Behaviour: moby daemon/events/filter.go.
  */
 export function createContainerEventRewriter(
   names: Pick<ContainerNames, 'listLocal'>,
@@ -115,8 +115,10 @@ export function createContainerEventRewriter(
 
     const references = [event.Actor.ID, name, composeName?.name ?? name]
     if (!references.some((reference) => filters.allowsPrefix('container', reference))) return undefined
-    if (composeName?.isExplicit !== true) return line
+    if (!allowsService(filters, event.Actor.Attributes)) return undefined
     // Edit the JSON as text, because parsing it would round the nanosecond timestamp.
-    return line.replace(`"name":${JSON.stringify(name)}`, () => `"name":${JSON.stringify(composeName.name)}`)
+    const labelled = line.replace(`"${serviceKeyLabel}":`, `"${composeServiceLabel}":`)
+    if (composeName?.isExplicit !== true) return labelled
+    return labelled.replace(`"name":${JSON.stringify(name)}`, () => `"name":${JSON.stringify(composeName.name)}`)
   }
 }

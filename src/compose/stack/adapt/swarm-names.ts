@@ -1,6 +1,6 @@
 import { createHash } from '../../../env/hash.js'
 import { mapValues } from '../../../env/own.js'
-import { composeServiceLabel } from '../../../model/stacks/container-names.js'
+import { serviceKeyLabel } from '../../../model/stacks/container-names.js'
 import type { Named } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
@@ -43,7 +43,7 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
       ...settings,
       aliases: [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])],
     }))
-    const labels = { ...service.labels, ...(isRenamed && { [composeServiceLabel]: key }) }
+    const labels = { ...service.labels, ...(isRenamed && { [serviceKeyLabel]: key }) }
     return { ...service, labels, networks, depends_on: withValidKeys(service.depends_on ?? {}) }
   })
   const networks = mapValues(model.networks, (network) =>

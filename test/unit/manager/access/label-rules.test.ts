@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelTable } from '../../../../src/model/labels/table.js'
+import { composeProjectLabel, exposeLabel, serviceKeyLabel, volumesFromLabel } from '../../../../src/model/stacks/container-names.js'
 import { stackImageLabel } from '../../../../src/model/stacks/stack.js'
 import { shopService } from '../../../lib/attacks/escapes.js'
 import { foreign, own, serviceVerdicts, Shop, verdicts } from './shop.js'
@@ -26,6 +27,11 @@ for (const { allows, refuses } of [service, container, ...objects]) {
   refuses({ 'traefik.tcp.routers.shop_a.rule': 'HostSNI(`*`)' })
 }
 for (const { refuses } of objects) refuses({ 'skep.lb': 'sourcehash' })
+
+// `skep deploy` adds these for a service name with a dot, for `volumes_from` and for `expose`.
+container.allows({ [serviceKeyLabel]: 'web.app', [volumesFromLabel]: 'shop_db:ro', [exposeLabel]: '80' })
+container.refuses({ [serviceKeyLabel]: '../db' })
+container.refuses({ [composeProjectLabel]: 'bank' })
 
 /** A value of each `skep.*` label that needs no grant. */
 const allowed: Labels = {
