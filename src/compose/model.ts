@@ -241,6 +241,7 @@ export interface ServiceModel {
   /** Entries of the form `SERVICE` or `SERVICE:ALIAS`. */
   readonly links?: readonly string[]
   readonly ports?: readonly PortModel[]
+  readonly expose?: readonly string[]
 
   readonly volumes?: readonly MountModel[]
   /** Entries of the form `SERVICE`, `SERVICE:ro` or `container:NAME`. */

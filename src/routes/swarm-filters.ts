@@ -32,7 +32,9 @@ export async function containerQuery(
   const parameters = new URLSearchParams(search)
   const filters = Filters.parse(parseQuery(search))
   // Compose 1.x would take the tasks for its own containers, and remove them (see `serviceKeyLabel`).
-  const isTask = userAgent.startsWith('docker-compose/1.') ? false : parseBooleanFilter(filters.get('is-task'))
+  const isTask = userAgent.startsWith('docker-compose/1.')
+    ? false
+    : parseBooleanFilter(filters.get('is-task'))
   const byService = filtersByService(filters)
   // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !byService && !filters.has('network')) return { path: url }
@@ -81,7 +83,8 @@ export async function toEngineFilters(
   filters: Filters,
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const adapted = { ...filters.all }
-  if (filtersByService(filters)) adapted['label'] = filters.get('label').filter((label) => !isServiceFilter(label))
+  if (filtersByService(filters))
+    adapted['label'] = filters.get('label').filter((label) => !isServiceFilter(label))
   const selection = filters.get('network')
   if (selection.length === 0) return adapted
   const engineIds: string[] = []

@@ -1,6 +1,7 @@
 import { parseDuration } from '../../model/text/duration.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import type { ContainerSpec, HealthConfig } from '../../model/spec/index.js'
+import { exposeLabel } from '../../model/stacks/container-names.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, HealthCheckModel, ServiceModel } from '../model.js'
 import { toMounts } from './mounts.js'
@@ -13,9 +14,10 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   const dropped = normalizeCapabilities(service.cap_drop).filter((name) => !added.includes(name))
   const secrets = toFileReferences(service, model, 'secrets')
   const configs = toFileReferences(service, model, 'configs')
+  const expose = [...new Set(service.expose)].sort().join()
   return present<ContainerSpec>({
     Image: addDefaultTag(service.image ?? ''),
-    Labels: { ...service.labels, [stackLabel]: model.name },
+    Labels: { ...service.labels, ...(expose && { [exposeLabel]: expose }), [stackLabel]: model.name },
     Command: toCommand(service),
     Args: filled(service.command ?? undefined),
     Hostname: service.hostname,

@@ -97,6 +97,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     `name driver_opts external external.name internal attachable enable_ipv4 enable_ipv6 labels ipam ipam.driver
     ipam.config ipam.config.*.subnet ipam.config.*.ip_range ipam.config.*.gateway ipam.config.*.aux_addresses`,
   ),
+  ...keys(honoured, service, 'expose'),
   ...keys(honoured, 'volumes.*.', 'name driver driver_opts external external.name labels'),
   ...keys(honoured, 'secrets.*.', `${source} driver driver_opts`),
   ...keys(honoured, 'configs.*.', `${source} content`),
@@ -105,7 +106,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(
     harmless,
     service,
-    'attach cpu_count cpu_percent develop expose ports.*.name ports.*.app_protocol volumes.*.consistency',
+    'attach cpu_count cpu_percent develop ports.*.name ports.*.app_protocol volumes.*.consistency',
   ),
   ...keys(
     ignored,

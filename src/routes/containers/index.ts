@@ -17,6 +17,7 @@ import { composeProjectLabel } from '../../model/stacks/container-names.js'
 import { parseQuery } from '../http/query.js'
 import { registerLifeCycleRoutes } from './life-cycle.js'
 import { createNameRewriter, resolveReferences } from './name-rewriter.js'
+import { createExposedPortRewriter } from './exposed-ports.js'
 
 /** Registers the container routes whose requests or responses Skep modifies. */
 export function registerContainerRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -27,6 +28,7 @@ export function registerContainerRoutes(app: FastifyInstance, context: RouteCont
     createSocketMountRewriter(context),
     createSecretVariableRewriter(context),
     createNameRewriter(context),
+    createExposedPortRewriter(context),
   ]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)

@@ -32,7 +32,9 @@ export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
       const taskIds = new Set(containers.map(({ Labels }) => Labels?.[taskIdLabel]))
       const owners = await names.listOwners(({ task }) => taskIds.has(task.id))
       return containers.map((original) => {
-        const container = original.Labels ? { ...original, Labels: showServiceLabel(original.Labels) } : original
+        const container = original.Labels
+          ? { ...original, Labels: showServiceLabel(original.Labels) }
+          : original
         const owner = owners.get(container.Labels?.[taskIdLabel] ?? '')
         if (owner === undefined) return container
         const taskNames = owner.isExplicit ? [] : (container.Names ?? [])

@@ -36,7 +36,7 @@ export interface ListedContainer extends Pick<WithMounts, 'Mounts'> {
 export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
   readonly Name?: string
-  readonly Config?: Pick<ContainerCreateBody, 'Labels' | 'Env'> | null
+  readonly Config?: Pick<ContainerCreateBody, 'Labels' | 'Env' | 'ExposedPorts'> | null
   readonly HostConfig?: HostConfig | null
   readonly NetworkSettings?: NetworkSettings | null
 }

@@ -119,6 +119,9 @@ export function createContainerEventRewriter(
     // Edit the JSON as text, because parsing it would round the nanosecond timestamp.
     const labelled = line.replace(`"${serviceKeyLabel}":`, `"${composeServiceLabel}":`)
     if (composeName?.isExplicit !== true) return labelled
-    return labelled.replace(`"name":${JSON.stringify(name)}`, () => `"name":${JSON.stringify(composeName.name)}`)
+    return labelled.replace(
+      `"name":${JSON.stringify(name)}`,
+      () => `"name":${JSON.stringify(composeName.name)}`,
+    )
   }
 }

@@ -25,7 +25,7 @@ services:
     command: httpd -f -h /etc
     stop_signal: SIGKILL
     ports: ['8080:80']
-    labels: [traefik.enable=true, traefik.http.services.web.loadbalancer.server.port=80]
+    labels: [traefik.enable=true]
     volumes: [pages:/pages]
   proxy:
     image: traefik
@@ -41,7 +41,7 @@ services:
     volumes: [/var/run/docker.sock:/var/run/docker.sock]
 volumes: { pages: }
 `
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'apt', 'conda')
+const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'apt', 'conda', 'compose-v1')
 
 test('tools for Compose projects', { skip }, async (t) => {
   const cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker' }], {
@@ -72,7 +72,7 @@ test('tools for Compose projects', { skip }, async (t) => {
     await shell.ok('docker network disconnect side db')
   })
 
-  await t.test("Traefik names a route after Compose's labels", async () => {
+  await t.test("Traefik names a route after Compose's labels, and finds its port", async () => {
     await eventually('the route', () => get(`--header 'Host: web-shop' http://${host.address}`))
   })
 
@@ -86,11 +86,12 @@ test('tools for Compose projects', { skip }, async (t) => {
     assert.ok((await inspect('shop-companion-1')).includes(`"VolumesFrom":["${web}:ro"]`))
   })
 
+  const sockets = [
+    ["the engine's socket", host.engineUrl],
+    ['skepd', `tcp://${host.address}:2375`],
+  ]
   for (const version of ['2.40', '5.5'])
-    for (const [socket, url] of [
-      ["the engine's socket", host.engineUrl],
-      ['skepd', `tcp://${host.address}:2375`],
-    ])
+    for (const [socket, url] of sockets)
       await t.test(`Compose ${version} neither removes nor doubles them through ${socket}`, async () => {
         const compose = `DOCKER_HOST=${url} ${condaProgram('docker-compose', version)}`
         assert.equal(await shell.ok(`${compose} ps -aq`), '')
@@ -102,6 +103,18 @@ test('tools for Compose projects', { skip }, async (t) => {
         assert.equal(await running(), containers)
         assert.equal(await query('select * from orders'), '42\n')
       })
+
+  // Compose 1 takes the project's name only from the directory.
+  shell.write('v1.yaml', composeFile.replace('name: shop\n', ''))
+  for (const [socket, url] of sockets)
+    await t.test(`Debian's Compose 1 neither removes nor doubles them through ${socket}`, async () => {
+      for (const verb of ['up -d', 'kill', 'rm -sf', 'down', 'down --remove-orphans --volumes']) {
+        const { stderr } = await shell.run(`DOCKER_HOST=${url} /usr/bin/docker-compose -f v1.yaml ${verb}`)
+        // Compose must get as far as the swarm's network, or a name that is taken.
+        assert.match(stderr, /^$|network|already in use/i, verb)
+        assert.equal(await running(), containers, verb)
+      }
+    })
 
   await t.test(
     'a stopped container is reported, and waits for its start, also if skepd restarts',

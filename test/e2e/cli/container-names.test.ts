@@ -21,7 +21,14 @@ test("Docker's CLI uses the names and labels of Compose", { skip: needs('cli') }
       placement: { constraints: ['node.role==worker'] },
     }
     const services = {
-      db: { image: 'db', container_name: name, volumes: ['/data'], deploy: onWorker },
+      db: {
+        image: 'db',
+        container_name: name,
+        volumes: ['/data'],
+        expose: [5432, '53-54/udp'],
+        ports: ['81:80'],
+        deploy: onWorker,
+      },
       'web.app': { image: 'web', volumes_from: ['db:ro'], deploy: { ...onWorker, replicas: 2 } },
     }
     writeFileSync(COMPOSE_FILE, JSON.stringify({ name: 'shop', services }))
@@ -43,10 +50,33 @@ test("Docker's CLI uses the names and labels of Compose", { skip: needs('cli') }
     assert.equal(await docker.ok('inspect -f {{.HostConfig.VolumesFrom}} shop-web.app-2'), `[${id}:ro]\n`)
   })
 
+  await t.test('the API shows and filters by the service label, which the engine lacks', async () => {
+    const label = 'com.docker.compose.service'
+    for (const node of [worker, manager])
+      assert.match(await node.docker.ok('inspect -f {{.Config.Labels}} store'), /compose\.service:db /)
+    assert.equal(await docker.ok(`ps -n 1 -f label=${label}=db --format {{.Names}}`), 'store\n')
+    assert.equal(await docker.ok(`ps -q -f label=${label}=db -f is-task=false`), '')
+    const until = Math.ceil(Date.now() / 1000)
+    const events = await docker.ok(`events --since 1 --until ${until} -f label=${label}=db -f event=start`)
+    assert.match(events, /^.* container start .*com\.docker\.compose\.service=db,.*\n$/)
+  })
+
+  await t.test('proxies find the ports of `expose` and `ports`', async () => {
+    const [{ Config, NetworkSettings }] = JSON.parse(await docker.ok('inspect store')) as [
+      { Config: { ExposedPorts: object }; NetworkSettings: { Ports: object } },
+    ]
+    const ports = ['53/udp', '54/udp', '5432/tcp', '80/tcp']
+    assert.deepEqual(Object.keys(Config.ExposedPorts).sort(), ports)
+    assert.deepEqual(Object.keys(NetworkSettings.Ports).sort(), ports)
+    assert.match(await docker.ok('ps -f name=^store$ --format {{.Ports}}'), /5432\/tcp/)
+  })
+
   await t.test('Compose cannot create a second copy on any node', async () => {
     assert.match(await docker.fails('create --name store db'), /already in use by service shop_db/)
     const ofCompose = 'create --name store -l com.docker.compose.project=shop db'
     assert.match(await manager.docker.fails(ofCompose), /already in use by service shop_db/)
+    const ofCompose1 = 'create --name shop_web.app_2 -l com.docker.compose.project=shop web'
+    assert.match(await manager.docker.fails(ofCompose1), /already in use by service shop_web-app/)
     const labels = ['project=shop', 'service=db', 'oneoff=False'].map(
       (label) => `-l com.docker.compose.${label}`,
     )

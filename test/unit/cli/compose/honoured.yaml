@@ -2,6 +2,7 @@
 services:
   a:
     image: busybox
+    expose: [81]
     platform: linux/arm64
     command: a
     entrypoint: b

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelTable } from '../../../../src/model/labels/table.js'
-import { composeProjectLabel, exposeLabel, serviceKeyLabel, volumesFromLabel } from '../../../../src/model/stacks/container-names.js'
+import {
+  composeProjectLabel,
+  exposeLabel,
+  serviceKeyLabel,
+  volumesFromLabel,
+} from '../../../../src/model/stacks/container-names.js'
 import { stackImageLabel } from '../../../../src/model/stacks/stack.js'
 import { shopService } from '../../../lib/attacks/escapes.js'
 import { foreign, own, serviceVerdicts, Shop, verdicts } from './shop.js'
