@@ -161,7 +161,11 @@ export class ContainerNames {
   #findOwners(access: RequestAccess, name: string): readonly NamedTask[] {
     const local = access.role === 'admin' ? this.listLocal().filter((named) => named.name === name) : []
     const view = access.localManager()?.view
-    if (view === undefined || local.some(({ task }) => isDesired(task))) return chooseOwners(local)
+    // A deployer's task must not hide an administrator's task on another node.
+    const hasLocalOwner = local.some(
+      ({ task }) => isDesired(task) && !(confinedLabel in task.serviceAnnotations.labels),
+    )
+    if (view === undefined || hasLocalOwner) return chooseOwners(local)
     const stored = findInStore(view, name)
     if (stored.length === 0) return chooseOwners(local)
     return locate(view, name) === undefined ? chooseOwners(stored) : []

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { taskName, type Task } from '../../../src/model/objects.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { aTask } from '../../lib/fakes/builders.js'
+import { aService, aTask } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
 
 /** Returns a running task of the service `db` in a stack, with `container_name: db`. */
@@ -25,7 +25,7 @@ function dbTask(id: string, stack: string, fields: Partial<Task> = {}, labels = 
 
 /** @param containers the engine's standalone containers. */
 function setUp(tasks: readonly Task[], containers: readonly object[] = []) {
-  const { app, swarm, engine } = testApp()
+  const { app, swarm, engine, store } = testApp()
   Object.assign(swarm, { tasks: tasks.map((task) => ({ task, status: task.status })) })
   engine.respond = ({ method }) => ({ status: 200, json: method === 'GET' ? containers : {} })
   /** Returns the path that the engine gets, or Skep's refusal. */
@@ -33,7 +33,7 @@ function setUp(tasks: readonly Task[], containers: readonly object[] = []) {
     const { statusCode, body } = await app.inject({ method, url })
     return statusCode === 200 ? engine.passed.at(-1)?.path : body
   }
-  return { app, engine, send, pause: (name: string) => send('POST', `/containers/${name}/pause`) }
+  return { app, engine, store, send, pause: (name: string) => send('POST', `/containers/${name}/pause`) }
 }
 
 const pausing = (task: Task) => `/containers/${taskName(task)}/pause`
@@ -66,6 +66,21 @@ test("a deployer's container cannot take a name outside its stack", async () => 
     dbTask('own', 'a', {}, named),
   ]
   assert.equal(await setUp(rivals).pause('ci_db'), '/containers/a_db.1.own/pause')
+})
+
+test("a deployer's container on a manager does not hide an administrator's on another node", async () => {
+  const named = { 'skep.container-name': 'ci_db' }
+  const hostile = dbTask('hostile', 'ci', {}, { ...named, 'skep.confined': 'true' })
+  const remote = dbTask('own', 'a', { nodeId: 'other' }, named)
+  const { store, pause } = setUp([hostile])
+  await store.update((tx) => {
+    for (const task of [hostile, remote]) {
+      const { name: Name, labels: Labels } = task.serviceAnnotations
+      tx.create('services', aService({ id: task.serviceId ?? '', spec: { Name, Labels } }))
+      tx.create('tasks', task)
+    }
+  })
+  assert.doesNotMatch((await pause('ci_db')) ?? '', /hostile/)
 })
 
 test('a standalone container keeps its name, unless Compose has left it behind for the same service', async () => {
