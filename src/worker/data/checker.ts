@@ -63,9 +63,9 @@ export class DataChecker {
   #task: AssignedTask
   readonly #hasEnded: (taskId: string) => boolean
   readonly #mounts: readonly LocalMount[]
-  /** The facts about each mount, from a time when the task was using it. Empty until then. */
+  /** The inspection of each mount that the container uses. Empty until the container is about to start. */
   #used: readonly InspectedData[] = []
-  /** The facts from before the container was created. Empty if this process has not seen them. */
+  /** The inspection of each mount before the container was created. Empty if skepd has restarted since. */
   #unprepared: readonly InspectedData[] = []
   readonly #assignedAtMs: number
   #cancelTimer: (() => void) | undefined
@@ -104,7 +104,7 @@ export class DataChecker {
   /**
    * Checks the data before the container is created, because the engine then creates missing volumes, and fills empty
    * ones from the image.
-   * @throws {DataError} with the remedy; a temporary `TaskError` if the node cannot look.
+   * @throws {DataError} with the remedy; a temporary `TaskError` if the node cannot inspect the data.
    */
   async checkBeforePrepare(signal: AbortSignal): Promise<void> {
     this.#unprepared = await this.#inspect(signal)
@@ -113,7 +113,7 @@ export class DataChecker {
 
   /** Refuses any other writer. A move or a backup needs only that, because it checks the files itself. */
   async checkWriters(signal: AbortSignal): Promise<void> {
-    const error = this.#writerError(await this.#inspect(signal), () => true)
+    const error = this.#findOtherWriter(await this.#inspect(signal), () => true)
     if (error !== undefined) throw error
   }
 
@@ -121,38 +121,49 @@ export class DataChecker {
   async checkBeforeStart(signal: AbortSignal): Promise<DataReport> {
     const { spec } = this.#task
     const expectedData = this.#task.data?.expected ?? []
-    let found = await this.#inspect(signal).catch((error: unknown) => {
+    let inspected = await this.#inspect(signal).catch((error: unknown) => {
       if (expectedData.length > 0 || signal.aborted) throw error
       return this.#mounts.map((): InspectedData => ({ isLocal: true, exists: true }))
     })
-    // A new marker identifies such files as other data. The task's successor would take them for the user's will.
-    for (const { mount, data, expected } of this.#data(found))
-      if (
-        data.isBlank === false &&
-        this.#mayBeFromImage(mount) &&
-        findBlockingDifference({ ...data, isBlank: true }, expected.marker)
-      )
-        await this.#step(signal, this.#inspector.mark(data))
-    this.#check(found, { isPrepared: true })
-    const missing = this.#data(found).filter(
-      ({ mount, data }) =>
-        !data.exists && spec.ContainerSpec?.Mounts?.[mount.index]?.BindOptions?.CreateMountpoint,
+    await this.#markImageFiles(inspected, signal)
+    this.#check(inspected, { isPrepared: true })
+
+    const isCreatedOnDemand = ({ index }: LocalMount) =>
+      spec.ContainerSpec?.Mounts?.[index]?.BindOptions?.CreateMountpoint
+    const missing = this.#listDataMounts(inspected).filter(
+      ({ mount, data }) => !data.exists && isCreatedOnDemand(mount),
     )
     for (const { mount } of missing)
-      await this.#step(signal, this.#inspector.createDirectory(expandVolumeName(mount, this.#node).source))
-    if (missing.length > 0) found = await this.#inspect(signal)
-    const markers = await this.#step(signal, this.#firstMarkers(found))
-    const files = await this.#step(signal, this.#takeFingerprints(found))
-    this.#used = found
-    const localMounts = this.#mounts.flatMap(({ index }, at) =>
-      found[at]?.isLocal || found[at]?.medium === 'memory' ? index : [],
-    )
-    const shareMounts = this.#mounts.flatMap(({ index }, at) => (found[at]?.medium === 'share' ? index : []))
+      await this.#runStep(signal, this.#inspector.createDirectory(expandVolumeName(mount, this.#node).source))
+    if (missing.length > 0) inspected = await this.#inspect(signal)
+    const markers = await this.#runStep(signal, this.#writeFirstMarkers(inspected))
+    const files = await this.#runStep(signal, this.#takeFingerprints(inspected))
+    this.#used = inspected
+
+    const localMounts: number[] = []
+    const shareMounts: number[] = []
+    for (const [at, { index }] of this.#mounts.entries()) {
+      const data = inspected[at]
+      if (data?.isLocal || data?.medium === 'memory') localMounts.push(index)
+      if (data?.medium === 'share') shareMounts.push(index)
+    }
     return {
       localMounts,
       ...(shareMounts.length > 0 && { shareMounts }),
       ...(expectedData.length > 0 && { markers }),
       ...(files.length > 0 && { files }),
+    }
+  }
+
+  /**
+   * Writes a new marker on each volume that has lost its data, and that the engine has filled from the image. Without
+   * it, the task's successor would assume that the user had put those files there, and would start on them.
+   */
+  async #markImageFiles(inspected: readonly InspectedData[], signal: AbortSignal): Promise<void> {
+    for (const { mount, data, expected } of this.#listDataMounts(inspected)) {
+      const hasImageFiles = data.isBlank === false && this.#mayBeFromImage(mount)
+      if (hasImageFiles && findBlockingDifference({ ...data, isBlank: true }, expected.marker))
+        await this.#runStep(signal, this.#inspector.mark(data))
     }
   }
 
@@ -173,32 +184,34 @@ export class DataChecker {
     const beganMs = this.#env.monotonicMs()
     const renew = async () => {
       if (!(await task.isRunning())) return
-      const found = await this.#inspectWhileRunning(task.status())
+      const inspected = await this.#inspectWhileRunning(task.status())
       const { markers: known = [] } = task.status().data ?? {}
       // A directory with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
       const hasMarker = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
-      this.#used = found.map((data, at) => (hasMarker(at) ? (this.#used[at] ?? data) : data))
-      const markers = await this.#markers(this.#used, known)
-      const fault = this.#writerError(found, () => true)?.fault
+      this.#used = inspected.map((data, at) => (hasMarker(at) ? (this.#used[at] ?? data) : data))
+      const markers = await this.#writeMarkers(this.#used, known)
+      const fault = this.#findOtherWriter(inspected, () => true)?.fault
       const files = await this.#compareFiles(task.status())
       if (!this.#isStopped) task.report({ markers, ...(files && { files }), ...(fault && { fault }) })
     }
-    const later = (delayMs: number) => {
+    const renewAfter = (delayMs: number) => {
       if (this.#isStopped || this.#watched !== expectedData) return
-      this.#cancelTimer = this.#env.after(delayMs, () => void this.#logged(renew()).then(again))
+      this.#cancelTimer = this.#env.after(delayMs, () => void this.#logFailure(renew()).then(scheduleNext))
     }
-    const again = () => {
+    const scheduleNext = () => {
       const { firstMs, maxMs, fractionOfRun } = markerInterval
-      const usualMs = Math.min(maxMs, Math.max(firstMs, (this.#env.monotonicMs() - beganMs) * fractionOfRun))
+      const runMs = this.#env.monotonicMs() - beganMs
+      const usualMs = Math.min(maxMs, Math.max(firstMs, runMs * fractionOfRun))
       const { markers = [], fault, localMounts } = task.status().data ?? {}
       const hasData = expectedData?.some(({ index }) => localMounts?.includes(index) !== false) === true
-      // A user who has stopped the other writer expects the status to recover soon.
-      if (hasData || markers.length > 0) later(fault === undefined ? usualMs : firstMs)
+      if (!hasData && markers.length === 0) return
+      // After a fault, check again soon. A user who has stopped the other writer expects the status to recover.
+      renewAfter(fault === undefined ? usualMs : firstMs)
     }
-    // The first marker of a mount that has become data must not wait, because a backup may follow at once.
+    // If a running task's mount newly counts as data, mark it now, because a backup may follow at once.
     const { state, data: { markers = [] } = {} } = task.status()
-    if (state === TaskState.Running && markers.length !== expectedData?.length) later(0)
-    else again()
+    if (state === TaskState.Running && markers.length !== expectedData?.length) renewAfter(0)
+    else scheduleNext()
   }
 
   /** Returns the last report on the data of a task that has ended. */
@@ -222,19 +235,19 @@ export class DataChecker {
     if (known.length === 0) return undefined
     const last =
       hasFailed && known.some(({ init }) => init)
-        ? this.#markersAfterFailure(status, known)
-        : this.#lastMarkers(known)
-    return inTime(this.#env, lastMarkerMs, this.#logged(last))
+        ? this.#writeMarkersAfterFailure(status, known)
+        : this.#writeLastMarkers(known)
+    return inTime(this.#env, lastMarkerMs, this.#logFailure(last))
   }
 
   /** Records the state of the files that a new image may write to, before its container starts. */
-  async #takeFingerprints(found: readonly InspectedData[]): Promise<readonly MountFiles[]> {
+  async #takeFingerprints(inspected: readonly InspectedData[]): Promise<readonly MountFiles[]> {
     if (this.#task.data?.hasNewImage !== true) return []
-    const indexes = this.#data(found)
+    const indexes = this.#listDataMounts(inspected)
       .filter(({ mount }) => !mount.isReadOnly)
       .map(({ mount }) => mount.index)
     // If skepd has restarted since `prepare`, the container may have run already.
-    const fingerprints = await this.#fingerprint(this.#unprepared.length > 0 ? indexes : [], found)
+    const fingerprints = await this.#fingerprint(this.#unprepared.length > 0 ? indexes : [], inspected)
     return indexes.map((index) => {
       const fingerprint = fingerprints.get(index)
       return fingerprint === undefined
@@ -264,30 +277,33 @@ export class DataChecker {
     const fingerprints = new Map<number, string | undefined>()
     if (indexes.length === 0) return fingerprints
     const work = withDeadline(this.#env, fingerprintMs, async (signal) => {
-      const found = known.length > 0 ? known : await this.#inspect(signal)
-      for (const { mount, data } of this.#data(found))
+      const inspected = known.length > 0 ? known : await this.#inspect(signal)
+      for (const { mount, data } of this.#listDataMounts(inspected))
         if (indexes.includes(mount.index))
           fingerprints.set(mount.index, await this.#inspector.fingerprint(data, mount.subpath, signal))
     })
     // A call to a hanging disk ignores the signal.
-    await inTime(this.#env, fingerprintMs, this.#logged(work))
+    await inTime(this.#env, fingerprintMs, this.#logFailure(work))
     return fingerprints
   }
 
-  #expected(mount: LocalMount): ExpectedData | undefined {
+  #findExpected(mount: LocalMount): ExpectedData | undefined {
     return this.#task.data?.expected?.find(({ index }) => index === mount.index)
   }
 
-  /** Pairs each data mount on a local disk with its facts and what the managers expect. Scratch is never looked at. */
-  #data(found: readonly InspectedData[]) {
-    return this.#mounts.flatMap((mount, at) => {
-      const [data, expected] = [found[at], this.#expected(mount)]
-      return data?.isLocal === true && expected !== undefined ? { mount, data, expected } : []
-    })
+  /** Returns the data mounts on local disks, each with its inspection and what the managers expect. Skips scratch. */
+  #listDataMounts(inspected: readonly InspectedData[]) {
+    const dataMounts: { mount: LocalMount; data: InspectedData; expected: ExpectedData }[] = []
+    for (const [at, mount] of this.#mounts.entries()) {
+      const data = inspected[at]
+      const expected = this.#findExpected(mount)
+      if (data?.isLocal === true && expected !== undefined) dataMounts.push({ mount, data, expected })
+    }
+    return dataMounts
   }
 
   #inspect(signal: AbortSignal): Promise<readonly InspectedData[]> {
-    return this.#step(signal, this.#inspector.inspect(this.#names(), this.#hasEnded))
+    return this.#runStep(signal, this.#inspector.inspect(this.#listVolumeNames(), this.#hasEnded))
   }
 
   /** Once all data has its marker, only the writers can change, because a running container keeps its mounts. */
@@ -296,19 +312,19 @@ export class DataChecker {
     const lacksMarker = ({ index }: { readonly index: number }) =>
       localMounts?.includes(index) !== false && !markers.some((marker) => marker.index === index)
     if (this.#used.length > 0 && this.#task.data?.expected?.some(lacksMarker) !== true)
-      return this.#inspector.updateWriters(this.#names(), this.#used, this.#hasEnded)
+      return this.#inspector.updateWriters(this.#listVolumeNames(), this.#used, this.#hasEnded)
     return this.#inspect(new AbortController().signal)
   }
 
-  #names(): readonly VolumeName[] {
+  #listVolumeNames(): readonly VolumeName[] {
     return this.#mounts.map((mount) => expandVolumeName(mount, this.#node))
   }
 
-  #check(found: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {
-    // Scratch waits too if it is writable, because its files would fill the disk beneath the mount point.
-    const needsShare = (mount: LocalMount) => !mount.isReadOnly || this.#expected(mount) !== undefined
+  #check(inspected: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {
+    // A writable scratch mount needs its share too, because its files would fill the disk beneath the mount point.
+    const needsShare = (mount: LocalMount) => !mount.isReadOnly || this.#findExpected(mount) !== undefined
     const unmounted = this.#mounts.find(
-      (mount, at) => found[at]?.medium === 'unmounted share' && needsShare(mount),
+      (mount, at) => inspected[at]?.medium === 'unmounted share' && needsShare(mount),
     )
     if (unmounted !== undefined)
       throw new DataError(
@@ -316,78 +332,84 @@ export class DataChecker {
         { index: unmounted.index, isUnmounted: true },
       )
     const isOwnSlot = (name: string) => name.startsWith(taskName({ ...this.#task, id: '' }))
-    const writerError = this.#writerError(
-      found,
+    const writerError = this.#findOtherWriter(
+      inspected,
       (name, { isFirstStart }) => isFirstStart === true || isOwnSlot(name),
     )
     if (writerError !== undefined) throw writerError
-    for (const { mount, data, expected } of this.#data(found)) {
-      const oldSinceMs = this.#oldSinceMs(data, expected)
+    for (const { mount, data, expected } of this.#listDataMounts(inspected)) {
+      const oldSinceMs = this.#findOldSinceMs(data, expected)
       // The engine has filled an empty volume from the image by now.
       if (isPrepared && oldSinceMs !== undefined) continue
-      const text = describeMismatch(
-        mount,
-        this.#node.hostname,
-        isPrepared && this.#mayBeFromImage(mount) ? { ...data, isBlank: true } : data,
-        oldSinceMs === undefined ? expected : { oldSinceMs },
-      )
+      const actual = isPrepared && this.#mayBeFromImage(mount) ? { ...data, isBlank: true } : data
+      const wanted = oldSinceMs === undefined ? expected : { oldSinceMs }
+      const text = describeMismatch(mount, this.#node.hostname, actual, wanted)
       if (text !== undefined) throw new DataError(text, { index: mount.index })
     }
   }
 
-  /** A prune may have struck during the pull. So files are the user's will only if they were there before `prepare`. */
+  /**
+   * Whether the engine may have copied a volume's files from the image. A prune can remove the volume during the pull,
+   * so files count as the user's only if they were there before `prepare`.
+   */
   #mayBeFromImage(mount: LocalMount): boolean {
     return mount.type === 'volume' && this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
   }
 
-  /** Says since when a directory is an old copy, by the managers' record or by its own marker. */
-  #oldSinceMs({ marker }: InspectedData, expected: ExpectedData): number | undefined {
+  /** If the managers or its marker say that a directory is an outdated copy, returns when it became one. */
+  #findOldSinceMs({ marker }: InspectedData, expected: ExpectedData): number | undefined {
     if (expected.marker !== undefined) return undefined
-    // A newer marker comes from a task that was placed here at the same time.
-    const isLeftOver = expected.mustBeNew === true && marker !== undefined && marker.atMs < this.#assignedAtMs
-    return expected.oldSinceMs ?? marker?.oldSinceMs ?? (isLeftOver ? marker.atMs : undefined)
+    if (expected.oldSinceMs !== undefined) return expected.oldSinceMs
+    if (marker === undefined) return undefined
+    if (marker.oldSinceMs !== undefined) return marker.oldSinceMs
+    // A marker from after this task's assignment is no leftover. It comes from a task that was placed here with it.
+    const isLeftOver = expected.mustBeNew === true && marker.atMs < this.#assignedAtMs
+    return isLeftOver ? marker.atMs : undefined
   }
 
-  #writerError(
-    found: readonly InspectedData[],
+  #findOtherWriter(
+    inspected: readonly InspectedData[],
     counts: (container: string, expected: ExpectedData) => boolean,
   ): DataError | undefined {
-    for (const { mount, data, expected } of this.#data(found)) {
-      const writer = mount.isReadOnly ? undefined : data.writers?.find((name) => counts(name, expected))
+    for (const { mount, data, expected } of this.#listDataMounts(inspected)) {
+      if (mount.isReadOnly) continue
+      const writer = data.writers?.find((name) => counts(name, expected))
       if (writer !== undefined)
         return new DataError(formatWriter(mount, this.#node.hostname, writer), { index: mount.index, writer })
     }
     return undefined
   }
 
-  /** Renews the markers in `known`, and gives the other data its first. */
-  async #markers(found: readonly InspectedData[], known: Markers): Promise<Markers> {
+  /** Renews the markers in `known`, and writes a first marker on every other data mount. */
+  async #writeMarkers(inspected: readonly InspectedData[], known: Markers): Promise<Markers> {
     const markers = []
-    for (const {
-      mount: { index },
-      data,
-      expected,
-    } of this.#data(found)) {
-      const last = known.find((mount) => mount.index === index)
-      if (last !== undefined)
+    for (const { mount, data, expected } of this.#listDataMounts(inspected)) {
+      const { index } = mount
+      const last = known.find((marker) => marker.index === index)
+      if (last !== undefined) {
         markers.push({ ...last, marker: await this.#inspector.renew(data, last.marker) })
-      // A path that only the engine can see gets no marker, or it would count as missing at the next start.
-      else if (data.exists) markers.push({ index, marker: await this.#inspector.mark(data, expected.marker) })
+      } else if (data.exists) {
+        // A path that only the engine can see gets no marker, or it would count as missing at the next start.
+        markers.push({ index, marker: await this.#inspector.mark(data, expected.marker) })
+      }
     }
     return markers
   }
 
-  async #lastMarkers(known: Markers): Promise<Markers> {
-    return this.#used.length === 0 ? known : this.#markers(this.#used, known)
+  async #writeLastMarkers(known: Markers): Promise<Markers> {
+    return this.#used.length === 0 ? known : this.#writeMarkers(this.#used, known)
   }
 
-  async #firstMarkers(found: readonly InspectedData[]): Promise<Markers> {
+  async #writeFirstMarkers(inspected: readonly InspectedData[]): Promise<Markers> {
+    // The empty data directories of databases, which are about to run their init scripts.
     const blank = new Set<number>()
-    if (this.#task.origin?.fromCompose)
-      for (const { mount, data } of this.#data(found))
-        if (!mount.isReadOnly && isDatabaseDirectory(mount.target) && (await this.#inspector.isBlank(data)))
-          blank.add(mount.index)
-    const markers = await this.#markers(found, [])
+    if (this.#task.origin?.fromCompose) {
+      for (const { mount, data } of this.#listDataMounts(inspected)) {
+        if (mount.isReadOnly || !isDatabaseDirectory(mount.target)) continue
+        if (await this.#inspector.isBlank(data)) blank.add(mount.index)
+      }
+    }
+    const markers = await this.#writeMarkers(inspected, [])
     return markers.map((mount) => (blank.has(mount.index) ? { ...mount, init: 'begun' } : mount))
   }
 
@@ -395,34 +417,34 @@ export class DataChecker {
    * Returns a failed task's markers, and flags the mounts that it wrote to while starting. Takes its last status before
    * the failure.
    */
-  async #markersAfterFailure(status: TaskReport, known: Markers): Promise<Markers> {
+  async #writeMarkersAfterFailure(status: TaskReport, known: Markers): Promise<Markers> {
     const { state, portWait, failure, timestampMs } = status
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
     // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after
     // that.
     const isOverdue = portWait?.kind === 'timed-out' || failure === 'unhealthy'
     const mayRunScripts = isOverdue ? this.#env.nowMs() - timestampMs < longestInitMs : isStarting
-    if (!mayRunScripts) return this.#lastMarkers(known)
+    if (!mayRunScripts) return this.#writeLastMarkers(known)
     const written = new Set<number>()
-    // A reboot may have ended the start.
-    const found =
-      this.#used.length > 0 || !isStarting ? this.#used : await this.#inspect(new AbortController().signal)
-    for (const { mount, data } of this.#data(found))
+    let inspected = this.#used
+    // If a reboot has ended the start, this process has not inspected the mounts yet.
+    if (inspected.length === 0 && isStarting) inspected = await this.#inspect(new AbortController().signal)
+    for (const { mount, data } of this.#listDataMounts(inspected))
       if ((await this.#inspector.isBlank(data)) === false) written.add(mount.index)
-    const markers = await this.#lastMarkers(known)
+    const markers = await this.#writeLastMarkers(known)
     return markers.map((mount) =>
       mount.init && written.has(mount.index) ? { ...mount, init: 'failed' } : mount,
     )
   }
 
   /** Makes a step abortable, because a path on a dead file server can block forever. A failure delays the task. */
-  #step<T>(signal: AbortSignal, step: Promise<T>): Promise<T> {
+  #runStep<T>(signal: AbortSignal, step: Promise<T>): Promise<T> {
     return abortable(signal, step).catch((cause: unknown) => {
       throw new TaskError(`cannot inspect the task's data: ${errorText(cause)}`, { cause, temporary: true })
     })
   }
 
-  #logged<T>(work: Promise<T>): Promise<T | undefined> {
+  #logFailure<T>(work: Promise<T>): Promise<T | undefined> {
     return work.catch((error: unknown) => {
       this.#env.log.warn({ task: this.#task.id, err: error }, "could not check the task's data")
       return undefined

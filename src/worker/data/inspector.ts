@@ -63,7 +63,7 @@ export class DataInspector {
   readonly #containers: ContainerCache
   readonly #isSimulated: boolean
   readonly #nodeId: string
-  /** The last marker that is being written onto each directory. Tasks that share a directory must take turns. */
+  /** The latest pending marker write, by directory. Tasks that share a directory write one after the other. */
   readonly #markerWrites = new Map<string, Promise<unknown>>()
 
   constructor(env: Env, engine: HostEngine, containers: ContainerCache, nodeId: string) {
@@ -86,7 +86,8 @@ export class DataInspector {
     hasEnded: (taskId: string) => boolean = () => false,
   ): Promise<readonly InspectedData[]> {
     const volumes = await this.#findVolumes(names)
-    const [mountInfo, fstab] = this.#isSimulated ? [] : [await readMountInfo(), await readFstab()]
+    const mountInfo = this.#isSimulated ? undefined : await readMountInfo()
+    const fstab = this.#isSimulated ? undefined : await readFstab()
     const inspected: InspectedData[] = []
     for (const { type, source } of names) {
       const volume = volumes.find(({ Name }) => Name === source)
@@ -118,10 +119,11 @@ export class DataInspector {
     containers: readonly ContainerSummary[],
     hasEnded: (taskId: string) => boolean,
   ): Promise<readonly InspectedData[]> {
-    const others = toVolumeUsers(containers).filter(
-      ({ isRunning, nodeId, taskId }) =>
-        isRunning && (nodeId !== this.#nodeId || (taskId !== undefined && hasEnded(taskId))),
-    )
+    const others = toVolumeUsers(containers).filter(({ isRunning, nodeId, taskId }) => {
+      if (!isRunning) return false
+      if (nodeId !== this.#nodeId) return true
+      return taskId !== undefined && hasEnded(taskId)
+    })
     const needsMountInfo = !this.#isSimulated && others.some(({ writable }) => writable.length > 0)
     const mountInfo = needsMountInfo ? await readMountInfo() : undefined
     const updated: InspectedData[] = []
@@ -161,8 +163,8 @@ export class DataInspector {
   async createDirectory(path: string): Promise<void> {
     const owner = await this.#volumes.ownerOfNewDirectories()
     if (owner === undefined) return
-    if ((await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
-      await chown(path, owner.uid, owner.gid)
+    const created = await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))
+    if (created !== undefined) await chown(path, owner.uid, owner.gid)
   }
 
   /** Looks again whether the directory is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
@@ -193,18 +195,16 @@ export class DataInspector {
     }
   }
 
-  /** Writes into the marker of a directory with files that it is an old copy. The next start on it removes that. */
+  /** Marks a directory as an outdated copy, unless it is empty. The next task that starts on it removes the flag. */
   async markOld(name: VolumeName, oldSinceMs: number): Promise<void> {
-    const [{ directory, hasFiles } = { directory: undefined, hasFiles: false }] = await this.inspect([name])
-    if (directory === undefined || hasFiles !== true) return
-    await this.#serially(directory, async () =>
-      this.#write(directory, {
-        id: newId(this.#env),
-        atMs: 0,
-        ...(await readMarker(directory)),
-        oldSinceMs,
-      }),
-    )
+    const [data] = await this.inspect([name])
+    const directory = data?.directory
+    if (directory === undefined || data?.hasFiles !== true) return
+    await this.#runSerially(directory, async () => {
+      const blankMarker = { id: newId(this.#env), atMs: 0 }
+      const known = await readMarker(directory)
+      return this.#write(directory, { ...blankMarker, ...known, oldSinceMs })
+    })
   }
 
   /**
@@ -215,7 +215,7 @@ export class DataInspector {
   mark({ directory }: InspectedData, after?: DataMarker): Promise<DataMarker> {
     const atMs = Math.max(Math.round(this.#env.nowMs()), (after?.atMs ?? 0) + 1)
     if (directory === undefined) return Promise.resolve({ atMs })
-    return this.#serially(directory, async () => {
+    return this.#runSerially(directory, async () => {
       const known = await readMarker(directory)
       const id = known?.id ?? (after?.id === undefined ? newId(this.#env) : replacementId(after.id))
       return this.#write(directory, {
@@ -233,9 +233,11 @@ export class DataInspector {
   renew({ directory }: InspectedData, last: DataMarker): Promise<DataMarker> {
     const { id } = last
     if (directory === undefined) return Promise.resolve(last)
-    return this.#serially(directory, async () => {
+    return this.#runSerially(directory, async () => {
       const known = await readMarker(directory)
-      if (known?.id !== id || (known?.atMs ?? Infinity) < last.atMs) return last
+      const isOtherDirectory = known?.id !== id
+      const isOlderCopy = known !== undefined && known.atMs < last.atMs
+      if (isOtherDirectory || isOlderCopy) return last
       const atMs = Math.max(Math.round(this.#env.nowMs()), (known ?? last).atMs + 1)
       const marker = await this.#write(directory, {
         id: newId(this.#env),
@@ -261,7 +263,7 @@ export class DataInspector {
     }
   }
 
-  async #serially(directory: string, work: () => Promise<DataMarker>): Promise<DataMarker> {
+  async #runSerially(directory: string, work: () => Promise<DataMarker>): Promise<DataMarker> {
     const done = Promise.allSettled([this.#markerWrites.get(directory)]).then(work)
     this.#markerWrites.set(directory, done)
     try {
@@ -286,15 +288,12 @@ async function inspectVolume(
   if (volume.Driver !== 'local' || !keepsLocalData(type)) return notLocal
   const device = boundPath(volume)
   if (device !== undefined) return { ...(await inspectPath(device, mountInfo, fstab)), exists: true }
-  // A volume on a device of its own is mounted only while a container uses it.
-  const files =
-    isPlainVolume(volume) && mountInfo !== undefined && (await inspectDirectory(volume.Mountpoint))
-  return {
-    isLocal: true,
-    exists: true,
-    ...files,
-    ...(files && files.hasFiles !== undefined && { isPlain: true }),
-  }
+  const local = { isLocal: true, exists: true }
+  // A volume on a device of its own is mounted only while a container uses it, so its files cannot be inspected.
+  if (!isPlainVolume(volume) || mountInfo === undefined) return local
+  const files = await inspectDirectory(volume.Mountpoint)
+  if (files.hasFiles === undefined) return { ...local, ...files }
+  return { ...local, ...files, isPlain: true }
 }
 
 /** @param mountInfo undefined for the simulated engine, whose containers mount no real paths. */
@@ -306,7 +305,7 @@ export async function inspectPath(
   if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
   // Ask the mount table first, because a dead file server blocks every call.
   const fileSystem = findFileSystemType(path, mountInfo)
-  if (isNetworkFileSystem(fileSystem)) return offDisk(path, fileSystem)
+  if (isNetworkFileSystem(fileSystem)) return describeNonLocal(path, fileSystem)
   const lacksShare = (path: string) => isNetworkFileSystem(findUnmountedFileSystem(path, mountInfo, fstab))
   let target: string
   try {
@@ -315,29 +314,29 @@ export async function inspectPath(
     // The mount point may be a link to where the share is.
     if (lacksShare(path) && lacksShare((await followPath(path)).path)) return unmounted
     // A path that is closed to skepd may be open to the engine.
-    const isMissing = hasErrno(error, 'ENOENT', 'ENOTDIR')
-    return {
-      ...(keepsLocalData(fileSystem) ? { isLocal: true } : offDisk(path, fileSystem)),
-      exists: !isMissing,
-    }
+    const exists = !hasErrno(error, 'ENOENT', 'ENOTDIR')
+    if (keepsLocalData(fileSystem)) return { isLocal: true, exists }
+    return { ...describeNonLocal(path, fileSystem), exists }
   }
   if (lacksShare(target)) return unmounted
   const actual = findFileSystemType(target, mountInfo)
-  if (!keepsLocalData(actual)) return offDisk(target, actual)
+  if (!keepsLocalData(actual)) return describeNonLocal(target, actual)
   const file = await stat(target)
   if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectDirectory(target)) }
   return file.isFile() ? { isLocal: true, exists: true, file: target } : notLocal
 }
 
-function offDisk(path: string, fileSystem: string): InspectedData {
+function describeNonLocal(path: string, fileSystem: string): InspectedData {
   if (isNetworkFileSystem(fileSystem)) return { ...notLocal, medium: 'share' }
-  return /^\/(run|dev|proc|sys)(\/|$)/.test(path) ? notLocal : { ...notLocal, medium: 'memory' }
+  const isRuntimePath = /^\/(run|dev|proc|sys)(\/|$)/.test(path)
+  return isRuntimePath ? notLocal : { ...notLocal, medium: 'memory' }
 }
 
 async function inspectDirectory(path: string): Promise<Partial<InspectedData>> {
   const directory = await ifVisible(realpath(path))
-  const isEmpty = directory === undefined ? undefined : await ifVisible(hostFiles.isEmpty(directory))
-  if (directory === undefined || isEmpty === undefined) return {}
+  if (directory === undefined) return {}
+  const isEmpty = await ifVisible(hostFiles.isEmpty(directory))
+  if (isEmpty === undefined) return {}
   const marker = await readMarker(directory)
   if (marker !== undefined) return { directory, hasFiles: !isEmpty, marker }
   return { directory, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankDirectory(directory))) ?? true }
@@ -371,24 +370,21 @@ async function findWriters(
   mountInfo = '',
 ): Promise<readonly string[]> {
   if (!isLocal) return []
-  const isDirectory = async (path: string) => {
-    if (
-      directory === undefined ||
-      !path.startsWith('/') ||
-      !keepsLocalData(findFileSystemType(path, mountInfo))
-    )
-      return false
+  const isSameDirectory = async (path: string) => {
+    if (directory === undefined || !path.startsWith('/')) return false
+    if (!keepsLocalData(findFileSystemType(path, mountInfo))) return false
     const other = await ifVisible(realpath(path))
+    if (other === undefined) return false
+    if (other === directory) return true
     // Also count a mount of a direct subdirectory, because PostgreSQL 18 moved its mount one level up. Top-level
     // directories such as `/srv` are exempt, because file managers mount them.
-    return (
-      other === directory ||
-      (other !== undefined && dirname(other) === directory && dirname(directory) !== '/')
-    )
+    return dirname(other) === directory && dirname(directory) !== '/'
   }
   const names = new Set<string>()
   for (const { name, writable } of containers) {
-    for (const other of writable) if (other === source || (await isDirectory(other))) names.add(name)
+    for (const other of writable) {
+      if (other === source || (await isSameDirectory(other))) names.add(name)
+    }
   }
   return [...names]
 }

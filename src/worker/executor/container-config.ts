@@ -67,11 +67,9 @@ export function buildContainerConfig(
   const hasCommand = (spec.Command ?? []).length > 0
   const host = hostConfig(task, spec, ports, files)
   const { NetworkingConfig, ownAddress, ...hostPart } = network
-  // In the host's network, the engine gives a container the host's name.
-  const Hostname = spec.Hostname || (networkMode(task).NetworkMode === 'host' ? '' : keptHostname(task)) || ''
-  const ownHosts = [taskName(task), Hostname].flatMap((name) =>
-    name && ownAddress ? `${name}:${ownAddress}` : [],
-  )
+  const Hostname = chooseHostname(task, spec)
+  const ownNames = [taskName(task), Hostname].filter((name) => name !== '')
+  const ownHosts = ownAddress ? ownNames.map((name) => `${name}:${ownAddress}`) : []
   return {
     Image: getEngineImage(task),
     ...(hasCommand && { Entrypoint: entrypoint(spec) }),
@@ -97,6 +95,14 @@ export function buildContainerConfig(
     },
     ...(NetworkingConfig !== undefined && { NetworkingConfig }),
   }
+}
+
+/** Returns an empty string to let the engine choose. */
+function chooseHostname(task: AssignedTask, spec: ContainerSpec): string {
+  if (spec.Hostname) return spec.Hostname
+  // In the host's network, the engine gives a container the host's name.
+  if (networkMode(task).NetworkMode === 'host') return ''
+  return keptHostname(task) ?? ''
 }
 
 /** Returns a secret as a variable's value, without the final newline that `echo` adds. No error quotes it. */
@@ -144,13 +150,15 @@ function hostConfig(
   const { SecurityOpt = [], ...options } = asTaskError(() =>
     parseContainerOptions(task.serviceAnnotations.labels),
   )
-  const { Mounts: all = [] } = spec
-  for (const { Type = 'bind', Source = '', Target = '' } of all) checkMount(Type, Source, Target)
-  const tmpfs = all.filter(({ Type, TmpfsOptions }) => Type === 'tmpfs' && TmpfsOptions?.Options?.length)
+  const { Mounts = [] } = spec
+  for (const { Type = 'bind', Source = '', Target = '' } of Mounts) checkMount(Type, Source, Target)
+  // A tmpfs with mount options goes into `Tmpfs` instead of `Mounts`. See `tmpfsEntry`.
+  const tmpfs = Mounts.filter(({ Type, TmpfsOptions }) => Type === 'tmpfs' && TmpfsOptions?.Options?.length)
+  const otherMounts = Mounts.filter((mount) => !tmpfs.includes(mount))
   return {
     ...options,
     ...resources(task, spec),
-    Mounts: [...mounts(all.filter((mount) => !tmpfs.includes(mount))), ...files.map(fileMount)],
+    Mounts: [...toEngineMounts(otherMounts), ...files.map(fileMount)],
     ...(tmpfs.length > 0 && { Tmpfs: Object.fromEntries(tmpfs.map(tmpfsEntry)) }),
     PortBindings: portBindings(ports),
     GroupAdd: orNull(spec.Groups),
@@ -201,10 +209,11 @@ export function familiarImage(image: string): string {
   const reference = parseImageReference(image)
   if (reference === undefined) return image
   const { domain, path, tag, digest } = reference
-  const name =
-    domain !== 'docker.io' ? `${domain}/${path}` : path.startsWith('library/') ? path.slice(8) : path
-  const withTag = tag === undefined ? (digest === undefined ? `${name}:latest` : name) : `${name}:${tag}`
-  return digest === undefined ? withTag : `${withTag}@${digest}`
+  let name = domain === 'docker.io' ? path.replace(/^library\//, '') : `${domain}/${path}`
+  if (tag === undefined && digest === undefined) return `${name}:latest`
+  if (tag !== undefined) name += `:${tag}`
+  if (digest !== undefined) name += `@${digest}`
+  return name
 }
 
 /**
@@ -228,9 +237,9 @@ export function listHostPorts(task: Pick<AssignedTask, 'endpoint'>): readonly Po
 
 /** Converts bindings such as `{ '80/tcp': [{ HostPort: '8080' }] }` to host-mode ports. Port 0 means any free port. */
 export function listPortsOfBindings(
-  all: Readonly<Record<string, readonly PortBinding[] | null>>,
+  bindingsByPort: Readonly<Record<string, readonly PortBinding[] | null>>,
 ): readonly PortConfig[] {
-  return Object.entries(all).flatMap(([key, bindings]) => {
+  return Object.entries(bindingsByPort).flatMap(([key, bindings]) => {
     const [target, protocol = 'tcp'] = key.split('/')
     return (bindings ?? []).map(({ HostPort = '' }) => ({
       Protocol: protocol,
@@ -249,7 +258,9 @@ function portBindings(ports: readonly PortConfig[]): Readonly<Record<string, rea
   const bindings: Record<string, PortBinding[]> = {}
   for (const port of ports) {
     const published = port.PublishedPort ?? 0
-    ;(bindings[portKey(port)] ??= []).push({ HostPort: published === 0 ? '' : String(published) })
+    const key = portKey(port)
+    bindings[key] ??= []
+    bindings[key].push({ HostPort: published === 0 ? '' : String(published) })
   }
   return bindings
 }
@@ -267,8 +278,8 @@ function resources(task: AssignedTask, spec: ContainerSpec): HostConfig {
   }
 }
 
-function mounts(all: readonly Mount[]): readonly EngineMount[] {
-  return all.map((mount) => {
+function toEngineMounts(mounts: readonly Mount[]): readonly EngineMount[] {
+  return mounts.map((mount) => {
     const { Type = 'bind', Source = '', Target = '' } = mount
     const { VolumeOptions: volume, BindOptions, TmpfsOptions, ImageOptions } = mount
     return {
@@ -291,12 +302,11 @@ function mounts(all: readonly Mount[]): readonly EngineMount[] {
  */
 function tmpfsEntry({ Target = '', ReadOnly, TmpfsOptions = {} }: Mount): readonly [string, string] {
   const { SizeBytes = 0, Mode = 0, Options = [] } = TmpfsOptions
-  const options = [
-    ...(ReadOnly === true ? ['ro'] : []),
-    ...(SizeBytes > 0 ? [`size=${SizeBytes}`] : []),
-    ...(Mode > 0 ? [`mode=${Mode.toString(8)}`] : []),
-    ...Options.map((option) => option.join('=')),
-  ]
+  const options: string[] = []
+  if (ReadOnly === true) options.push('ro')
+  if (SizeBytes > 0) options.push(`size=${SizeBytes}`)
+  if (Mode > 0) options.push(`mode=${Mode.toString(8)}`)
+  for (const option of Options) options.push(option.join('='))
   return [Target, options.join()]
 }
 

@@ -69,7 +69,7 @@ async function pinAll(
   const findOnce = memoize(async (reference: string) => {
     const image = await source.images.find(reference, { use })
     if (use !== 'adopt' || image === undefined || image.manifest !== undefined) return image
-    // Only a new image is stored later. One that was lost, or whose deployment was interrupted, is stored now.
+    // The leader stores a new image in the background. A known image without a stored copy must be stored now.
     const isNew = source.view.localImages.get(image.digest) === undefined
     return isNew ? image : source.images.find(reference, { use: 'deploy' })
   })
@@ -84,7 +84,7 @@ async function pinAll(
       const losesLabel = digest !== undefined && digest === getLocalDigest(existing?.spec)
       specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
-      if (use !== 'plan') images.push(...(await takeBack(finder, known)))
+      if (use !== 'plan') images.push(...(await restoreIfLost(finder, known)))
       specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
     } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
       const image = await find(finder, spec, { name, digest }, use)
@@ -100,7 +100,10 @@ async function pinAll(
 }
 
 /** Stores an image that has lost its storage nodes again, if this manager's engine still has it. */
-async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage): Promise<FoundImage[]> {
+async function restoreIfLost(
+  { view, nodeId, images }: ImageFinder,
+  known: LocalImage,
+): Promise<FoundImage[]> {
   const isHeld = listStorageNodes(view, known).some(({ status }) => status.state !== 'down')
   if (isHeld) return []
   for (const reference of [localImageTag(known.id), known.id]) {
@@ -119,14 +122,18 @@ async function find(
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   use: FindOptions['use'],
 ): Promise<FoundImage> {
-  // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
-  // the image up by digest first, and then by its tag, if it has one.
-  const hasTag = parseImageReference(name)?.tag !== undefined
-  const byName = hasTag ? name : `${name}@${digest}`
-  // A deployer must not reach the engine's other images by their names.
-  const isConfined = Labels?.[confinedLabel] !== undefined
-  const references =
-    digest === undefined ? [name] : [localImageTag(digest), digest, ...(isConfined ? [] : [byName])]
+  const references: string[] = []
+  if (digest === undefined) {
+    references.push(name)
+  } else {
+    // Docker's CLI appends the tag's digest from the registry, but the local image may have a different digest. So look
+    // the image up by digest first, and then by its tag, if it has one.
+    references.push(localImageTag(digest), digest)
+    const hasTag = parseImageReference(name)?.tag !== undefined
+    // A deployer must not reach the engine's other images by their names.
+    const isConfined = Labels?.[confinedLabel] !== undefined
+    if (!isConfined) references.push(hasTag ? name : `${name}@${digest}`)
+  }
   for (const reference of references) {
     const image = await images.find(reference, { use })
     if (image !== undefined) return { ...image, nodeId }

@@ -12,7 +12,7 @@ import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'
 import { getLocalDigest, minStorageNodes } from '../../../model/images/local-images.js'
-import type { LocalImage, Node } from '../../../model/objects.js'
+import type { LocalImage, Node, Service } from '../../../model/objects.js'
 import { getPinnedImage, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { listLiveReleases, listStoredSpecs } from '../../../model/services/releases.js'
@@ -52,53 +52,74 @@ export interface DesiredTransfer extends Pick<TransferRequest, 'image' | 'into'>
 }
 
 export function computeImageUse(view: View): ImageUse {
-  const current = view.services
+  const currentSpecs = view.services
     .unsorted()
     .flatMap((service) => listStoredSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
-  const specs = [...current, ...view.revisions.unsorted()].filter(
+  const serviceSpecs = [...currentSpecs, ...view.revisions.unsorted()].filter(
     ({ spec }) => getLocalDigest(spec) !== undefined,
   )
-  const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
-  const all = [...specs.map(({ spec }) => spec), ...deployed]
-  const idle = view.services
-    .unsorted()
-    .filter(({ spec, isStopped }) => isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
-  const built = new Set(all.flatMap((spec) => getLocalDigest(spec) ?? []))
+  const deployedSpecs = view.deployments.unsorted().flatMap(({ services }) => services)
+  const allSpecs = [...serviceSpecs.map(({ spec }) => spec), ...deployedSpecs]
+  const built = new Set(listLocalDigests(allSpecs))
+
   const recent = listRecentSpecs(view)
   const withCacheKeys = view.localImages.unsorted().filter(({ cacheKeys }) => cacheKeys !== undefined)
-  const pinned = (withCacheKeys.length === 0 ? [] : recent).flatMap((spec) => {
-    const cacheKey = getPinnedImage(spec)?.cacheKey ?? ''
-    return withCacheKeys.flatMap(({ id, cacheKeys }) =>
-      cacheKeys?.includes(cacheKey) ? { id, owner: ownerOfService(spec) } : [],
-    )
-  })
-  const pinnedIds = pinned.map(({ id }) => id)
-  return {
-    idle: new Set(idle.flatMap(listLiveReleases).flatMap(({ spec }) => getLocalDigest(spec) ?? [])),
-    digests: new Set([...built, ...pinnedIds]),
-    recent: new Set([...recent.flatMap((spec) => getLocalDigest(spec) ?? []), ...pinnedIds]),
-    mirrored: new Set(pinnedIds.filter((id) => !built.has(id))),
-    hasCacheKeys: withCacheKeys.length > 0,
-    serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
-    owners: new Map([
-      ...pinned.map(({ id, owner }) => [id, owner] as const),
-      ...all.flatMap((spec) =>
-        spec === undefined ? [] : [[getLocalDigest(spec) ?? '', ownerOfService(spec)] as const],
-      ),
-    ]),
+  const owners = findPinnedImageOwners(recent, withCacheKeys)
+  const pinned = [...owners.keys()]
+  for (const spec of allSpecs) {
+    if (spec !== undefined) owners.set(getLocalDigest(spec) ?? '', ownerOfService(spec))
   }
+
+  const idleReleases = view.services.unsorted().filter(isIdle).flatMap(listLiveReleases)
+  return {
+    idle: new Set(listLocalDigests(idleReleases.map(({ spec }) => spec))),
+    digests: new Set([...built, ...pinned]),
+    recent: new Set([...listLocalDigests(recent), ...pinned]),
+    mirrored: new Set(pinned.filter((digest) => !built.has(digest))),
+    hasCacheKeys: withCacheKeys.length > 0,
+    serviceIds: new Set(serviceSpecs.map(({ serviceId }) => serviceId)),
+    owners,
+  }
+}
+
+/** Whether a service may have no running task. */
+function isIdle({ spec, isStopped }: Service): boolean {
+  return isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0
+}
+
+function listLocalDigests(specs: readonly (ServiceSpec | undefined)[]): string[] {
+  return specs.map((spec) => getLocalDigest(spec)).filter((digest) => digest !== undefined)
+}
+
+/** Finds the `images` that are copies of the registry images in `specs`. Returns each one's owner, by digest. */
+function findPinnedImageOwners(
+  specs: ReturnType<typeof listRecentSpecs>,
+  images: readonly LocalImage[],
+): Map<string, string> {
+  const owners = new Map<string, string>()
+  if (images.length === 0) return owners
+  for (const spec of specs) {
+    const cacheKey = getPinnedImage(spec)?.cacheKey ?? ''
+    for (const { id, cacheKeys } of images) {
+      if (cacheKeys?.includes(cacheKey)) owners.set(id, ownerOfService(spec))
+    }
+  }
+  return owners
 }
 
 /** Returns the specs whose images a node may ask for: those of its tasks, and of the services that start there next. */
 export function listRequestableSpecs(view: View, nodeId: string): readonly ServiceSpec[] {
-  const own = view.tasks.by('node', nodeId).filter(mayRun)
+  const tasks = view.tasks.by('node', nodeId).filter(mayRun)
   const arriving = view.volumeMoves
     .list()
     .filter((move) => !hasEnded(move) && move.to.nodeId === nodeId)
     .flatMap((move) => listStoppedTasks(view, move))
-  const services = [...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
+  const services = [...tasks, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
   return [
-    ...own.map(({ spec, serviceAnnotations }) => ({ Labels: serviceAnnotations.labels, TaskTemplate: spec })),
+    ...tasks.map(({ spec, serviceAnnotations }) => ({
+      Labels: serviceAnnotations.labels,
+      TaskTemplate: spec,
+    })),
     ...services.flatMap(listLiveReleases).map(({ spec }) => spec),
   ]
 }
@@ -112,13 +133,16 @@ export function listPossibleSources(
   { cacheKey, name, isConfined }: PinnedImage,
   target: Node,
 ): readonly Node[] {
-  const users = new Set(
-    view.tasks
-      .unsorted()
-      .filter(({ spec, status }) => spec.ContainerSpec?.Image === name && status.container !== undefined)
-      .flatMap((task) => (pinnedImageOfTask(task)?.cacheKey === cacheKey ? (task.nodeId ?? []) : [])),
-  )
-  const rank = ({ id, role }: Node) => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
+  // The nodes that have created a container from the image.
+  const users = new Set<string>()
+  for (const task of view.tasks.unsorted()) {
+    if (task.spec.ContainerSpec?.Image !== name || task.status.container === undefined) continue
+    if (pinnedImageOfTask(task)?.cacheKey === cacheKey && task.nodeId !== undefined) users.add(task.nodeId)
+  }
+  const rank = ({ id, role }: Node) => {
+    if (users.has(id)) return 0
+    return role === 'manager' ? 1 : 2
+  }
   return view.nodes
     .unsorted()
     .filter((node) => acceptsImageCalls(node) && (users.has(node.id) || !isConfined))
@@ -138,7 +162,7 @@ export function hasImages({ localImages, stacks }: View): boolean {
   return localImages.size > 0 || stacks.unsorted().some(({ images }) => images.length > 0)
 }
 
-/** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
+/** Returns the images that a node may hold. A node with disk pressure gives up those of older revisions. */
 export function listAllowedImages(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
   const freesSpace =
     diskPressure !== undefined && cleanAbovePercent(getCluster(view)?.spec.Labels) !== undefined
@@ -148,66 +172,82 @@ export function listAllowedImages(view: View, use: ImageUse, { diskPressure }: N
 /**
  * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
  * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
- * @param failuresOf returns how many attempts of a transfer failed in a row. A new storage node is another node if
- * possible.
+ * @param countFailures returns how many attempts of a transfer failed in a row. A node with fewer failures is preferred
+ * as a new storage node.
  * @param slow the IDs of nodes that are taking long to store an image.
  */
 export function planTransfers(
   view: View,
   use: ImageUse,
-  failuresOf: (transfer: DesiredTransfer) => number,
+  countFailures: (transfer: DesiredTransfer) => number,
   slow: ReadonlySet<string>,
   tryKey = noBoundary,
 ): readonly DesiredTransfer[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
-  const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
-  const forTasks = services
-    .flatMap(({ id }) => view.tasks.by('service', id))
-    .flatMap((task): DesiredTransfer[] => {
-      const image = tryKey(task.id, () => findAwaitedDigest(task))
-      const { nodeId } = task
-      return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
-    })
-  const forUpdates = services
-    .flatMap((service) => tryKey(service.id, () => findAwaitedImage(view, service)) ?? [])
-    .flatMap(({ image, nodes: lacking }) =>
-      Array.from(lacking.keys(), (nodeId): DesiredTransfer => ({ image: image.id, nodeId, into: 'engine' })),
-    )
-  const requested = view.localImages
-    .unsorted()
-    .flatMap(({ id, requestedBy = [] }) =>
-      requestedBy.map((nodeId): DesiredTransfer => ({ image: id, nodeId, into: 'engine' })),
-    )
-  const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
-  const planSpareTransfers = (digest: string): DesiredTransfer[] => {
-    if (use.mirrored.has(digest)) return []
+  const urgent = planEngineTransfers(view, use, tryKey).filter(({ nodeId }) => reachable.has(nodeId))
+
+  /** Plans a copy to one more storage node, if the image has too few. */
+  const planSpareTransfer = (digest: string): DesiredTransfer | undefined => {
+    if (use.mirrored.has(digest)) return undefined
     const image = view.localImages.get(digest)
+    if (image === undefined) return undefined
     // A node that is reconnecting still counts as a storage node.
     const storageNodes = listStorageNodes(view, image).filter(({ status }) => status.state !== 'down')
     // A drained node may be about to leave, so its copy counts only if no other node can take one.
     const staying = storageNodes.filter((node) => !isDrained(node))
-    if (image === undefined || staying.length >= minStorageNodes || !storageNodes.some(acceptsImageCalls))
-      return []
-    if (image.wasPruned === true && !use.recent.has(digest)) return []
-    const candidates = nodes.filter(
-      (node) =>
-        (storageNodes.length < minStorageNodes || !isDrained(node)) &&
-        listAllowedImages(view, use, node).has(digest),
-    )
+    if (staying.length >= minStorageNodes) return undefined
+    const hasSource = storageNodes.some(acceptsImageCalls)
+    if (!hasSource) return undefined
+    if (image.wasPruned === true && !use.recent.has(digest)) return undefined
+
+    const allowsDrained = storageNodes.length < minStorageNodes
+    const candidates = nodes
+      .filter((node) => allowsDrained || !isDrained(node))
+      .filter((node) => listAllowedImages(view, use, node).has(digest))
     const transferTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
     const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) =>
-      failuresOf(transferTo(nodeId)),
+      countFailures(transferTo(nodeId)),
     )
-    return chosen === undefined ? [] : [transferTo(chosen.id)]
+    return chosen === undefined ? undefined : transferTo(chosen.id)
   }
-  const spare = [...use.digests].flatMap((digest) => tryKey(digest, () => planSpareTransfers(digest)) ?? [])
+  const spare: DesiredTransfer[] = []
+  for (const digest of use.digests) {
+    const transfer = tryKey(digest, () => planSpareTransfer(digest))
+    if (transfer !== undefined) spare.push(transfer)
+  }
+
   // A new storage node that also runs the image fills its store and its engine in one transfer. Separate transfers are the
   // fallback.
   const isNeeded = (transfer: DesiredTransfer) =>
     urgent.some(({ image, nodeId }) => image === transfer.image && nodeId === transfer.nodeId)
   const both = spare.filter(isNeeded).map((transfer): DesiredTransfer => ({ ...transfer, into: 'both' }))
   return [...both, ...urgent, ...spare]
+}
+
+/** Returns the transfers into engines that a task, a rolling update or a node's own request is waiting for. */
+function planEngineTransfers(view: View, use: ImageUse, tryKey: typeof noBoundary): DesiredTransfer[] {
+  const transfers: DesiredTransfer[] = []
+  const add = (image: string, nodeId: string) => transfers.push({ image, nodeId, into: 'engine' })
+  const services = [...use.serviceIds]
+    .map((id) => view.services.get(id))
+    .filter((service) => service !== undefined)
+
+  for (const service of services) {
+    for (const task of view.tasks.by('service', service.id)) {
+      const digest = tryKey(task.id, () => findAwaitedDigest(task))
+      if (digest !== undefined && task.nodeId !== undefined) add(digest, task.nodeId)
+    }
+  }
+  for (const service of services) {
+    const awaited = tryKey(service.id, () => findAwaitedImage(view, service))
+    if (awaited === undefined) continue
+    for (const nodeId of awaited.nodes.keys()) add(awaited.image.id, nodeId)
+  }
+  for (const image of view.localImages.unsorted()) {
+    for (const nodeId of image.requestedBy ?? []) add(image.id, nodeId)
+  }
+  return transfers
 }
 
 /** Returns the transfers that the leader needs, because it saves the built images with the swarm's state. */
@@ -230,21 +270,28 @@ function chooseStorageNode(
   image: LocalImage,
   nodes: readonly Node[],
   slow: ReadonlySet<string>,
-  failuresOf: (nodeId: string) => number,
+  countFailures: (nodeId: string) => number,
 ): Node | undefined {
   const others = nodes.filter(({ id }) => !image.storedOn.includes(id))
   if (others.length === 0) return undefined
-  const held = new Map<string, number>()
-  for (const id of view.localImages.unsorted().flatMap(({ storedOn: storageNodes }) => storageNodes))
-    held.set(id, (held.get(id) ?? 0) + 1)
+  const imageCounts = new Map<string, number>()
+  for (const { storedOn } of view.localImages.unsorted()) {
+    for (const id of storedOn) imageCounts.set(id, (imageCounts.get(id) ?? 0) + 1)
+  }
   const costs: readonly ((node: Node) => number)[] = [
     ({ diskPressure }) => Number(diskPressure !== undefined),
     ({ id }) => Number(slow.has(id)),
-    ({ id }) => failuresOf(id),
+    ({ id }) => countFailures(id),
     (node) => Number(isDrained(node)),
-    ({ id }) => -(held.get(id) ?? 0),
+    ({ id }) => -(imageCounts.get(id) ?? 0),
     ({ role }) => Number(role !== 'manager'),
   ]
-  const compare = (a: Node, b: Node) => costs.map((cost) => cost(a) - cost(b)).find((by) => by !== 0)
-  return others.sort((a, b) => compare(a, b) ?? (a.id < b.id ? -1 : 1))[0]
+  const compare = (a: Node, b: Node) => {
+    for (const cost of costs) {
+      const difference = cost(a) - cost(b)
+      if (difference !== 0) return difference
+    }
+    return a.id < b.id ? -1 : 1
+  }
+  return others.sort(compare)[0]
 }

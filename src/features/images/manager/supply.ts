@@ -39,25 +39,25 @@ interface Import {
 }
 
 /**
- * Answers the nodes that ask the leader for an image. The leader first gets a pinned image from a node that has pulled
+ * Serves the nodes that ask the leader for an image. The leader first gets a pinned image from a node that has pulled
  * it, verifies it, and becomes its storage node. The image loop then copies it like a built image.
  */
 export class ImageSupply {
   readonly #context: ImageContext
-  readonly #own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> }
+  readonly #leader: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> }
   /** The running imports, by cache key and platform. */
   readonly #imports = new Map<string, Import>()
 
   constructor(
     context: ImageContext,
-    own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> },
+    leader: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> },
   ) {
     this.#context = context
-    this.#own = own
+    this.#leader = leader
   }
 
   /**
-   * Starts to bring an image to a node's engine, or waits a little for the work that runs.
+   * Starts to copy an image to a node's engine, unless a copy is under way. Waits briefly, and returns the progress.
    * @param key the cache key of a registry's image, or the digest of a built one.
    * @throws {SwarmError} PermissionDenied unless the node needs the image; FailedPrecondition if the transfer has failed.
    */
@@ -70,15 +70,17 @@ export class ImageSupply {
     if (node === undefined || spec === undefined)
       throw new SwarmError('PermissionDenied', 'this node has no task with that image')
     const pinned = getPinnedImage(spec)
-    const image = pinned === undefined ? store.view.localImages.get(key) : this.#held(pinned, node)
+    const image = pinned === undefined ? store.view.localImages.get(key) : this.#findStoredCopy(pinned, node)
     if (image !== undefined) return this.#transfer(image.id, nodeId)
     if (pinned === undefined) return missing
     const { isFound, progress } = this.#importOnce(pinned, node)
-    if ((await inTime(env, transferPollMs, isFound)) === false) return missing
+    const outcome = await inTime(env, transferPollMs, isFound)
+    if (outcome === false) return missing
+    // If the import has succeeded, the node's next request starts the transfer.
     return { state: 'running', ...progress, totalBytes: 0 }
   }
 
-  #held({ cacheKey }: PinnedImage, node: Node): LocalImage | undefined {
+  #findStoredCopy({ cacheKey }: PinnedImage, node: Node): LocalImage | undefined {
     const { view } = this.#context.store
     return this.#findRecords(cacheKey).find(
       (image) => hasPlatform(node, [image.platform]) && listStorageNodes(view, image).some(acceptsImageCalls),
@@ -93,8 +95,8 @@ export class ImageSupply {
 
   async #transfer(digest: string, nodeId: string): Promise<RequestState> {
     const { env, store } = this.#context
-    const record = () => store.view.localImages.get(digest)
-    const isRequested = () => record()?.requestedBy?.includes(nodeId) === true
+    const getRecord = () => store.view.localImages.get(digest)
+    const isRequested = () => getRecord()?.requestedBy?.includes(nodeId) === true
     if (!isRequested())
       await store.update((tx) => {
         endTransfer(tx, digest, nodeId, undefined)
@@ -102,9 +104,9 @@ export class ImageSupply {
         tx.update('localImages', digest, { requestedBy: [...others, nodeId] })
       })
     await awaitState(env, store, transferPollMs, () => !isRequested())
-    const failure = record()?.failures[nodeId]
+    const failure = getRecord()?.failures[nodeId]
     if (failure !== undefined && !isRequested()) throw wrongState(failure)
-    const { doneBytes = 0, totalBytes = 0 } = record()?.transfers[nodeId] ?? {}
+    const { doneBytes = 0, totalBytes = 0 } = getRecord()?.transfers[nodeId] ?? {}
     return { state: isRequested() ? 'running' : 'done', doneBytes, totalBytes, image: digest }
   }
 
@@ -137,7 +139,7 @@ export class ImageSupply {
       replies.delete(node)
       if (offer === null) continue
       try {
-        await this.#take(pinned, { node, offer }, target, progress)
+        await this.#importFrom(pinned, { node, offer }, target, progress)
         env.log.info({ image: pinned.name, from: node.id }, 'took an image from a node after a failed pull')
         return true
       } catch (error) {
@@ -149,7 +151,7 @@ export class ImageSupply {
     throw wrongState(reasons.slice(0, 3).join('; '))
   }
 
-  async #take(
+  async #importFrom(
     { cacheKey, digest }: PinnedImage,
     { node, offer }: { readonly node: Node; readonly offer: ImageOffer },
     target: Node,
@@ -158,24 +160,24 @@ export class ImageSupply {
     const { env, store, getCallee } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
     const genuine = [...listProvenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
-    // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
+    // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has no proof.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")
     const image = await withDeadline(env, importMs, async (signal) => {
       const { output } = await getCallee(node.id).open(imageCalls.export, { id: offer.id }, { signal })
-      return this.#own.images
+      return this.#leader.images
         .receivePinned(output, {
           onProgress: (bytes) => (progress.doneBytes += bytes),
-          verify(found) {
-            if (genuine.length > 0 && !genuine.includes(found.digest))
+          verify(received) {
+            if (genuine.length > 0 && !genuine.includes(received.digest))
               throw new Error('its copy does not match the digest')
-            if (!hasPlatform(target, [found.platform])) throw new Error('its copy is for another platform')
+            if (!hasPlatform(target, [received.platform])) throw new Error('its copy is for another platform')
           },
         })
         .finally(() => output.destroy())
     })
     await store.update((tx) => {
-      const { cacheKeys = [] } = recordStorageNode(tx, { ...image, nodeId: this.#own.nodeId })
+      const { cacheKeys = [] } = recordStorageNode(tx, { ...image, nodeId: this.#leader.nodeId })
       if (!cacheKeys.includes(cacheKey))
         tx.update('localImages', image.digest, { cacheKeys: [...cacheKeys, cacheKey] })
     })

@@ -8,7 +8,7 @@ import { hasImages, listAllowedImages, type ImageUse } from './plan.js'
 export const sweepEveryMs = 60_000
 /** The sweep interval for a node with an unused or idle image. */
 const soonMs = 10_000
-/** The limit for sweeps that began in the last `soonMs`. Older ones do not count, because their nodes may never answer. */
+/** The limit for sweeps that began in the last `soonMs`. Older ones do not count, because they may never end. */
 const maxSweeps = 4
 
 /** Periodically sends nodes the list of images in use, and records which images they still have. */
@@ -47,7 +47,8 @@ export class Sweeper {
         continue
       }
       const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
-      if (nowMs < dueMs || this.#queue.isRunning(id) || budget-- <= 0) continue
+      if (nowMs < dueMs || this.#queue.isRunning(id) || budget <= 0) continue
+      budget--
       this.#queue.run(id, async (signal) => {
         await this.#sweep(node, use, signal).catch((error: unknown) =>
           env.log.debug({ node: id, err: error }, 'image sweep failed'),
@@ -64,21 +65,29 @@ export class Sweeper {
     const { store, getCallee } = this.#context
     const before = store.view.localImages.unsorted()
     // For an image without a storage node, an engine has the only copy.
-    const unheld = before.flatMap(({ id, storedOn }) => (digests.has(id) && storedOn.length === 0 ? id : []))
-    const request = { used: [...listAllowedImages(store.view, use, node)], wanted: [...recent, ...unheld] }
+    const unstored = before.filter(({ id, storedOn }) => digests.has(id) && storedOn.length === 0)
+    const request = {
+      used: [...listAllowedImages(store.view, use, node)],
+      wanted: [...recent, ...unstored.map(({ id }) => id)],
+    }
     const reply = await getCallee(nodeId).call(imageCalls.sweep, request, { signal })
-    const [stored, cached] = [new Set(reply.stored), reply.cached && new Set(reply.cached)]
-    const corrections = before.flatMap((image) => {
-      // A worker that names itself as a storage node would get no blobs, but keep other nodes from getting a copy.
-      const mayStore = role === 'manager' || image.storedOn.includes(nodeId)
-      const facts = [
-        { field: 'storedOn', has: mayStore && stored.has(image.manifest ?? '') },
-        { field: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
-      ] as const
-      return facts
-        .filter(({ field, has }) => image[field].includes(nodeId) !== has)
-        .map((fact) => ({ image, ...fact }))
-    })
+    const storedManifests = new Set(reply.stored)
+    // Undefined while the node's engine is down.
+    const cachedDigests = reply.cached && new Set(reply.cached)
+
+    const corrections: { image: LocalImage; field: 'storedOn' | 'cachedOn'; has: boolean }[] = []
+    for (const image of before) {
+      const wasStored = image.storedOn.includes(nodeId)
+      // A worker cannot make itself a storage node. A false claim would keep other nodes from getting a copy.
+      const mayStore = role === 'manager' || wasStored
+      const isStored = mayStore && storedManifests.has(image.manifest ?? '')
+      if (isStored !== wasStored) corrections.push({ image, field: 'storedOn', has: isStored })
+
+      if (cachedDigests === undefined) continue
+      const isCached = cachedDigests.has(image.id)
+      if (isCached !== image.cachedOn.includes(nodeId))
+        corrections.push({ image, field: 'cachedOn', has: isCached })
+    }
     if (corrections.length === 0 || signal.aborted) return
     await store.update((tx) => {
       for (const { image, field, has } of corrections)

@@ -21,7 +21,7 @@ const minProgressBytes = 2 ** 20
 /** The time limit of an attempt with one source. */
 const maxTransferHours = 6
 
-/** One attempt to copy an image to a node. It tries what the node may have, and then each storage node once. */
+/** One attempt to copy an image to a node. It checks whether the node has it already, then tries each storage node. */
 export class ImageTransfer {
   readonly desired: DesiredTransfer
   /** Monotonic time. */
@@ -50,7 +50,13 @@ export class ImageTransfer {
     const { nodeId } = this.desired
     const storageNodes = listStorageNodes(store.view, image).filter(({ id }) => id !== nodeId)
     const mayHave = [...image.storedOn, ...image.cachedOn, ...Object.keys(image.transfers)].includes(nodeId)
-    if ((mayHave || !storageNodes.some(acceptsImageCalls)) && (await this.#transfer(image))) return
+    const hasSource = storageNodes.some(acceptsImageCalls)
+    if (mayHave || !hasSource) {
+      // Without a source, the node uses its own copy or continues a running transfer.
+      const isDone = await this.#transfer(image)
+      if (isDone) return
+    }
+
     const reasons = [...storageNodes, ...listBuilders(store.view, image)]
       .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${getHostname(node)} has the image, but is ${node.status.state}`)
@@ -73,7 +79,7 @@ export class ImageTransfer {
     throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || lostText)
   }
 
-  /** @returns false if the node needs a source. */
+  /** Polls the node until its transfer ends. @returns false if the node lacks the image and needs a source. */
   async #transfer({ manifest }: LocalImage): Promise<boolean> {
     const { env, store, getCallee } = this.#context
     const { image, nodeId, into } = this.desired
@@ -89,12 +95,8 @@ export class ImageTransfer {
         signal.throwIfAborted()
         await store.update((tx) => {
           if (tx.localImages.get(image)?.manifest !== manifest) return
-          // After `both`, `missing` does not say whether the engine has the image.
-          if (into === 'engine' || (into === 'both' && state === 'done'))
-            setPresence(tx, image, 'cachedOn', nodeId, state === 'done')
-          if (into !== 'engine') setPresence(tx, image, 'storedOn', nodeId, state === 'done')
-          if (state === 'done') endTransfer(tx, image, nodeId, undefined)
-          if (state === 'done' && into !== 'store') endRequest(tx, image, nodeId)
+          if (state === 'done') recordSuccess(tx, this.desired)
+          else recordMissing(tx, this.desired)
         })
         if (bytes.doneBytes > 0) {
           const ms = Math.round(env.monotonicMs() - this.startedAtMs)
@@ -111,7 +113,7 @@ export class ImageTransfer {
       if (askedAtMs > untilMs)
         throw new Error(`the transfer has not finished within ${maxTransferHours} hours`)
       await this.#setProgress(bytes)
-      // A node that answers at once must not cause a flood of writes.
+      // A node that responds at once must not cause a flood of writes.
       await sleep(env, Math.max(0, askedAtMs + transferPollMs - env.monotonicMs()), signal)
     }
   }
@@ -129,7 +131,20 @@ export class ImageTransfer {
 
 const lostText = 'no node holds the image: build it and deploy again'
 
-/** Records that a node's request for an image has its answer: the image, or the error in `failures`. */
+function recordSuccess(tx: Tx, { image, nodeId, into }: DesiredTransfer): void {
+  if (into !== 'store') setPresence(tx, image, 'cachedOn', nodeId, true)
+  if (into !== 'engine') setPresence(tx, image, 'storedOn', nodeId, true)
+  endTransfer(tx, image, nodeId, undefined)
+  if (into !== 'store') endRequest(tx, image, nodeId)
+}
+
+function recordMissing(tx: Tx, { image, nodeId, into }: DesiredTransfer): void {
+  // After a transfer into `both`, only the blob store is known to lack the image. The engine may have it.
+  const field = into === 'engine' ? 'cachedOn' : 'storedOn'
+  setPresence(tx, image, field, nodeId, false)
+}
+
+/** Records that a node's request for an image has ended. It has the image now, or `failures` says why not. */
 export function endRequest(tx: Tx, digest: string, nodeId: string): void {
   const { requestedBy = [] } = tx.localImages.get(digest) ?? {}
   if (requestedBy.includes(nodeId))

@@ -51,7 +51,7 @@ export class EngineCache {
   readonly #repairs = new SerialQueue()
   /** The markers that an earlier run of skepd has left. Read before the first pull. */
   #suspects: Set<string> | undefined
-  /** The room that running pulls will use. */
+  /** The disk space that running pulls will use. */
   #claimedBytes = 0
   /** When each image became unused (monotonic time), by image ID. Tagging an image again resets that time. */
   #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
@@ -78,13 +78,17 @@ export class EngineCache {
     return this.#tagging.run(() => this.#images.tag(localImageTag(digest), localImageTag(cacheKey, 'pinned')))
   }
 
-  /** Has the engine pull an image. @throws {SwarmError} if a layer that it lacks would leave too little free space. */
+  /** Makes the engine pull an image. @throws {SwarmError} if the missing layers would leave too little free space. */
   async load(source: LoadSource, signal: AbortSignal): Promise<void> {
     const { config, layers } = source.manifest
-    const suspects = (this.#suspects ??= new Set(this.#env.files.list(this.#markers)))
-    const suspected = () =>
+    this.#suspects ??= new Set(this.#env.files.list(this.#markers))
+    const suspects = this.#suspects
+    const listSuspectLayers = () =>
       layers.map(({ digest }) => stripAlgorithm(digest)).filter((hex) => suspects.has(hex))
-    if (suspected().length > 0) await this.#repairs.run(() => this.#repair(source, suspected(), signal))
+    if (listSuspectLayers().length > 0) {
+      // List them again in the queue, because an earlier repair may have replaced some.
+      await this.#repairs.run(() => this.#repair(source, listSuspectLayers(), signal))
+    }
     await this.#pull(source, signal, (reference) =>
       this.#tagging.run(async () => {
         for (const role of ['copy', 'image'] as const)
@@ -109,15 +113,27 @@ export class EngineCache {
       const digest = taggedDigest(image)
       const isKept = () => isWanted(digest ?? image.id)
       const removal = isKept() ? undefined : planRemoval(image)
-      if (removal === undefined || (inUse ??= await this.#images.idsInUse()).has(image.id))
+      if (removal !== undefined) inUse ??= await this.#images.idsInUse()
+
+      if (removal === undefined || inUse?.has(image.id)) {
         this.#unused.delete(image.id)
-      else if (await this.#tagging.run(() => !isKept() && this.#removeIfDue(image, removal))) continue
+      } else {
+        const isRemoved = await this.#tagging.run(() => {
+          // A deployment may have asked for the image while this waited in the queue.
+          if (isKept()) return false
+          return this.#removeIfDue(image, removal)
+        })
+        if (isRemoved) continue
+      }
       if (digest !== undefined && image.tags.includes(localImageTag(digest))) cached.push(digest)
     }
     return cached
   }
 
-  /** No API deletes a layer. But an engine deletes it with its last image, so this pulls the image and drops it. */
+  /**
+   * Deletes layers that may be corrupt. No API deletes a single layer, but an engine deletes it with the last image
+   * that uses it. So this pulls the image and removes it again.
+   */
   async #repair(source: LoadSource, layers: readonly string[], signal: AbortSignal): Promise<void> {
     if (layers.length === 0) return
     this.#env.log.warn({ layers }, 'a pull was interrupted; replacing its layers')
@@ -166,7 +182,7 @@ export class EngineCache {
     }
     try {
       await this.#link.pull({ manifest: source.manifest, read }, signal, async (reference) => {
-        // The markers go before the image gets its tag, because nothing looks at them afterwards.
+        // Remove the markers before tagging, because a tagged image is never pulled or repaired again.
         await flush()
         await use(reference)
       })

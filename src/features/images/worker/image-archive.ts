@@ -40,13 +40,12 @@ const configShape = new Shape(
 const platformShape = new Shape(
   Type.Object({ architecture: Type.String({ maxLength: 32 }), os: Type.String({ maxLength: 32 }) }),
 )
-const compressions = { '1f8b': '+gzip', '28b52ffd': '+zstd' }
 
 type BlobTarget = Pick<PushTarget, 'getSize' | 'put'>
 
 /**
- * Hands the blobs of an archive to `target`, and returns its image. If `target` has a blob, the archive's name for it counts,
- * and its content is not checked.
+ * Stores the blobs of an archive in `target`, and returns the image's manifest. A file whose name is the digest of a
+ * blob that `target` already has is skipped, and its content is not checked.
  * @throws {Error} if the archive has no image.
  */
 export async function storeArchive(
@@ -54,7 +53,7 @@ export async function storeArchive(
   target: BlobTarget,
 ): Promise<ImageManifest> {
   const blobs = new Map<string, Descriptor>()
-  /** A layer that occurs twice is a link the second time. */
+  /** The targets of symbolic links, by name. An archive stores a repeated layer as a link to the first copy. */
   const links = new Map<string, string>()
   let listing: Buffer = Buffer.alloc(0)
   for await (const entry of readTar(archive)) {
@@ -74,19 +73,33 @@ export async function storeArchive(
 }
 
 async function storeBlob({ name, sizeBytes, content }: TarEntry, target: BlobTarget): Promise<Descriptor> {
+  /** The first bytes in hex. They reveal the compression. */
   let head = ''
-  async function* watched(): AsyncGenerator<Buffer> {
+  async function* readContent(): AsyncGenerator<Buffer> {
     for await (const chunk of content) {
       if (head.length < 8) head += chunk.toString('hex', 0, 4)
       yield chunk
     }
   }
+
   const hex = blobName.exec(name)?.groups?.['hex']
-  const isKnown = hex !== undefined && target.getSize(`sha256:${hex}`) !== undefined
-  if (isKnown) for await (const _ of watched());
-  const blob = isKnown ? { digest: `sha256:${hex}`, size: sizeBytes } : await target.put(watched())
-  const [, suffix = ''] = Object.entries(compressions).find(([magic]) => head.startsWith(magic)) ?? []
-  return { ...blob, mediaType: `application/vnd.oci.image.layer.v1.tar${suffix}` }
+  let blob: BlobId
+  if (hex !== undefined && target.getSize(`sha256:${hex}`) !== undefined) {
+    // The target has this blob, so read it only to fill `head`.
+    for await (const _ of readContent());
+    blob = { digest: `sha256:${hex}`, size: sizeBytes }
+  } else {
+    blob = await target.put(readContent())
+  }
+  return { ...blob, mediaType: detectMediaType(head) }
+}
+
+/** @param head the first bytes of a layer, in hex. */
+function detectMediaType(head: string): string {
+  const tar = 'application/vnd.oci.image.layer.v1.tar'
+  if (head.startsWith('1f8b')) return `${tar}+gzip`
+  if (head.startsWith('28b52ffd')) return `${tar}+zstd`
+  return tar
 }
 
 interface UploadTarget extends Pick<BlobTarget, 'put'> {
@@ -99,7 +112,7 @@ interface UploadTarget extends Pick<BlobTarget, 'put'> {
  * Stores the image in an untrusted archive. Each layer must be in it, with the content that the config names. So the
  * sender can neither claim an image that it lacks, nor spoil one that another stack will use. Call it within
  * `BlobStore.addWhole`.
- * @throws {SwarmError} InvalidArgument; FailedPrecondition if the disk has no room.
+ * @throws {SwarmError} InvalidArgument; FailedPrecondition if the disk is too full.
  */
 export async function receiveUpload(
   archive: AsyncIterable<Buffer>,
@@ -127,7 +140,7 @@ export async function receiveUpload(
   }
 }
 
-/** Returns the digests that a config demands of its layers, without their compression. */
+/** Returns an image config's `diff_ids`: the digests of its uncompressed layers. */
 async function readDiffIds({ digest, size }: BlobId, blobs: BlobStore): Promise<readonly string[]> {
   const config = size > limits.configBytes ? undefined : configShape.parse(await text(blobs.read(digest)))
   if (config === undefined) throw new Error('its config is too large, or names no layers')
@@ -156,18 +169,19 @@ async function unpack(layer: Descriptor, { blobs, count }: UploadTarget): Promis
     for await (const chunk of chunks) {
       hash.update(chunk)
       count(chunk.length)
-      blobs.requireFreeSpace((size += chunk.length))
+      size += chunk.length
+      blobs.requireFreeSpace(size)
     }
   })
   return { digest: `sha256:${hash.digest('hex')}`, size }
 }
 
 /**
- * Streams an archive that gives the image the tag `reference`. Engines do not check an archive against any digest, so
- * this does. An engine loads nothing without the listing, which comes last.
+ * Streams an archive for `docker load` that tags the image as `reference`. It verifies each blob's digest, because
+ * engines do not. `manifest.json` comes last, so the engine loads nothing if a blob is corrupt.
  */
 export function streamArchive(source: PullSource, reference: string): AsyncGenerator<Buffer> {
-  async function* checked(blob: Descriptor): AsyncGenerator<Buffer> {
+  async function* readVerified(blob: Descriptor): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
     let size = 0
     for await (const chunk of await source.read(blob)) {
@@ -178,17 +192,20 @@ export function streamArchive(source: PullSource, reference: string): AsyncGener
     if (size !== blob.size || hash.digest('hex') !== stripAlgorithm(blob.digest))
       throw new SwarmError('FailedPrecondition', `the blob ${blob.digest} has not arrived intact`)
   }
-  const named = listBlobs(source.manifest).map((blob) => [stripAlgorithm(blob.digest), blob] as const)
-  const files = Array.from(new Map(named), ([name, blob]) => ({
+
+  const blobs = listBlobs(source.manifest)
+  // A layer may occur twice in an image, but gets only one file.
+  const blobsByName = new Map(blobs.map((blob) => [stripAlgorithm(blob.digest), blob]))
+  const files = Array.from(blobsByName, ([name, blob]) => ({
     name,
-    content: { sizeBytes: blob.size, pieces: checked(blob) },
+    content: { sizeBytes: blob.size, pieces: readVerified(blob) },
   }))
-  const [Config, ...Layers] = named.map(([name]) => name)
+  const [Config, ...Layers] = blobs.map((blob) => stripAlgorithm(blob.digest))
   const listing = Buffer.from(JSON.stringify([{ Config, Layers, RepoTags: [reference] }]))
   return writeTar([...files, { name: listingName, content: listing }])
 }
 
-/** A compressed layer counts with both its sizes, so that a small archive cannot fill a manager's disk. */
+/** Includes the unpacked size of compressed layers, so that a small archive cannot fill a manager's disk. */
 export const maxImageBytes = 10 * 2 ** 30
 
 /** Returns a counter for the bytes of an image that a deployer or another node sends. It throws above `maxImageBytes`. */

@@ -117,7 +117,7 @@ export function measureLayer({ mediaType, size }: Descriptor, lastFourBytes: Buf
   return Math.max(size, recorded + wraps * 2 ** 32)
 }
 
-/** Returns the room that an engine needs for a blob: it stores the download, and then unpacks it. */
+/** Returns the disk space that an engine needs for a blob: it stores the download, and then unpacks it. */
 export function estimateEngineBytes({ size, annotations }: Descriptor): number {
   return size + (Number(annotations?.[unpackedSize]) || 0)
 }

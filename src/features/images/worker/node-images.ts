@@ -31,8 +31,8 @@ import { SimulatedLink } from './simulated-link.js'
 import { localImageTag } from '../../../model/images/local-images.js'
 
 /**
- * How long an image is kept although no service uses it, by the reason for storing it. The leader's list may predate a
- * deployment.
+ * The grace period of a new image, by the reason for storing it. The image stays that long even if no service uses it,
+ * because the leader's list of used images may be older than the deployment that needs it.
  */
 const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
 
@@ -62,17 +62,17 @@ export class NodeImages extends ImageSource {
   readonly #link: EngineLink
   readonly #context: TransferContext
   readonly #stopped = new AbortController()
-  /** The transfers whose end the leader has not yet learned, by image. */
+  /** The transfers to this node, by image digest. A finished one stays until the leader has polled its result. */
   readonly #jobs = new Map<string, TransferJob>()
   /** The running pushes into the blob store, by image ID. */
   readonly #pushes = new Map<string, Push>()
   /** Caches config digests by image ID, because the containerd store reveals them only in a push. */
   readonly #configDigests = new Map<string, string>()
-  /** The monotonic time until which each image stays without a service, by digest. */
+  /** When each image's grace period ends (monotonic time), by digest. */
   readonly #keptUntilMs = new Map<string, number>()
   /**
-   * Tracks the images being stored. No image expires meanwhile or just after, because a request records its images only
-   * at its end.
+   * Counts the images that are being stored. No grace period ends meanwhile or just after, because a deployment stores
+   * all its images before it records any of them as used.
    */
   readonly #stores = { running: 0, lastEndMs: -Infinity }
 
@@ -99,63 +99,92 @@ export class NodeImages extends ImageSource {
     const image = await this.#images.inspect(reference)
     if (image === undefined) return undefined
     const { id, platform } = image
-    const known = (await this.#images.usesConfigDigestsAsIds()) ? id : this.#configDigests.get(id)
-    if (use === 'plan') return { digest: known ?? (await this.#probe(image)), platform }
+    const isIdConfigDigest = await this.#images.usesConfigDigestsAsIds()
+    const knownDigest = isIdConfigDigest ? id : this.#configDigests.get(id)
+    if (use === 'plan') {
+      const digest = knownDigest ?? (await this.#fetchConfigDigest(image))
+      return { digest, platform }
+    }
 
     this.#stores.running++
     try {
-      const found =
-        use === 'adopt' ? await this.#adopt(image, known) : await this.#hold(image, known, onProgress)
-      // Deploying a staged image ends its long grace period.
-      if (use !== 'stage') this.#keptUntilMs.delete(found.digest)
-      this.#keep(found.digest, use === 'stage' ? 'stage' : 'deploy')
-      return found
+      const result =
+        use === 'adopt'
+          ? await this.#adopt(image, knownDigest)
+          : await this.#storeAndTag(image, knownDigest, onProgress)
+      if (use === 'stage') {
+        this.#keep(result.digest, 'stage')
+      } else {
+        // Deploying a staged image ends its long grace period.
+        this.#keptUntilMs.delete(result.digest)
+        this.#keep(result.digest, 'deploy')
+      }
+      return result
     } finally {
       this.#stores.running--
       this.#stores.lastEndMs = this.#env.monotonicMs()
     }
   }
 
-  /** Gives an image Skep's tag. Returns its manifest only if the image is stored already. */
-  async #adopt(image: ImageDetails, known: string | undefined): Promise<EngineImage> {
+  /** Gives an image Skep's tag without storing it. The result has a manifest only if the image is stored already. */
+  async #adopt(image: ImageDetails, knownDigest: string | undefined): Promise<EngineImage> {
     const { blobs, cache } = this.#context
-    const digest = known ?? (await this.#probe(image))
+    const digest = knownDigest ?? (await this.#fetchConfigDigest(image))
     this.#keep(digest, 'deploy')
     if (!(await cache.has(digest))) {
       await this.#link.flush()
       await cache.adopt(image.id, digest)
     }
     const manifest = blobs.find(digest)?.digest
-    return { digest, platform: image.platform, ...(manifest !== undefined && { manifest }) }
+    if (manifest === undefined) return { digest, platform: image.platform }
+    return { digest, platform: image.platform, manifest }
   }
 
-  /** @throws {SwarmError} NotFound if the engine has lost the image; as `find`. */
+  /**
+   * Stores an image that `#adopt` has only tagged, and returns the digest of its manifest.
+   * @throws {SwarmError} NotFound if the engine has lost the image, and the errors of `find`.
+   */
   async #storeAdopted(digest: string): Promise<{ manifest: string }> {
-    const manifest =
-      this.#context.blobs.find(digest)?.digest ??
-      (await this.find(localImageTag(digest), { use: 'deploy' }))?.manifest
-    if (manifest === undefined) throw new SwarmError('NotFound', 'the engine no longer has the image')
-    return { manifest }
+    const stored = this.#context.blobs.find(digest)
+    if (stored !== undefined) return { manifest: stored.digest }
+
+    const image = await this.find(localImageTag(digest), { use: 'deploy' })
+    if (image?.manifest === undefined) throw new SwarmError('NotFound', 'the engine no longer has the image')
+    return { manifest: image.manifest }
   }
 
-  /** Stores an image and gives it Skep's tag. @param known the digest of its config, if that needs no push. */
-  async #hold(
+  /**
+   * Copies an image into the blob store and gives it Skep's tag. Skips either step if it is done already.
+   * @param knownDigest the digest of the image's config. Undefined if only a push can reveal it.
+   */
+  async #storeAndTag(
     image: ImageDetails,
-    known: string | undefined,
+    knownDigest: string | undefined,
     onProgress: FindOptions['onProgress'],
   ): Promise<EngineImage> {
     const { blobs, cache } = this.#context
     const { id, platform } = image
-    if (known !== undefined) this.#keep(known, 'deploy')
-    const isAdopted = known !== undefined && (await cache.has(known))
-    const stored = known === undefined ? undefined : blobs.find(known)
-    const [manifest] = await Promise.all([
-      stored ?? this.#storeOnce(image, onProgress),
-      isAdopted || this.#link.flush(),
-    ])
+    let isTagged = false
+    let manifest: ManifestFile | undefined
+    if (knownDigest !== undefined) {
+      this.#keep(knownDigest, 'deploy')
+      isTagged = await cache.has(knownDigest)
+      manifest = blobs.find(knownDigest)
+    }
+
+    // An image gets its tag only after the engine's layers are flushed to disk.
+    if (manifest === undefined) {
+      const storing = this.#storeOnce(image, onProgress)
+      const flushing = isTagged ? Promise.resolve() : this.#link.flush()
+      await Promise.all([storing, flushing])
+      manifest = await storing
+    } else if (!isTagged) {
+      await this.#link.flush()
+    }
+
     const digest = manifest.config.digest
     this.#keep(digest, 'deploy')
-    if (!isAdopted) await cache.adopt(id, digest)
+    if (!isTagged) await cache.adopt(id, digest)
     return { digest, platform, manifest: manifest.digest }
   }
 
@@ -209,18 +238,19 @@ export class NodeImages extends ImageSource {
   readBlob(image: string, blob: string): AsyncIterable<Buffer> {
     const { blobs } = this.#context
     const manifest = blobs.getManifest(image)
-    const isPart =
-      manifest !== undefined && [manifest, ...listBlobs(manifest)].some(({ digest }) => digest === blob)
-    if (isPart && blobs.getSize(blob) !== undefined)
-      return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
-    throw new SwarmError('NotFound', 'it no longer holds the image')
+    const parts = manifest === undefined ? [] : [manifest, ...listBlobs(manifest)]
+    const isPartOfImage = parts.some(({ digest }) => digest === blob)
+    if (!isPartOfImage || blobs.getSize(blob) === undefined)
+      throw new SwarmError('NotFound', 'it no longer holds the image')
+    return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
   }
 
   /** See `StoredImages.prune`. */
-  async prune(unneededOf: (digests: readonly string[]) => Promise<readonly string[]>, dryRun: boolean) {
+  async prune(findUnneeded: (digests: readonly string[]) => Promise<readonly string[]>, dryRun: boolean) {
     const { blobs } = this.#context
-    const unneeded = await unneededOf(this.#settled())
-    const builds = this.#settled().filter((image) => unneeded.includes(image))
+    const unneeded = await findUnneeded(this.#listExpired())
+    // List them again, because a deployment may have started to use one meanwhile.
+    const builds = this.#listExpired().filter((image) => unneeded.includes(image))
     const storedBytes = blobs.countBytes(blobs.list())
     const keptBytes = blobs.countBytes(blobs.list().filter((image) => !builds.includes(image)))
     if (!dryRun) await blobs.remove(builds)
@@ -233,20 +263,23 @@ export class NodeImages extends ImageSource {
     for (const job of this.#jobs.values()) job.stop()
   }
 
-  /** Stores an image, or waits for the push that already does. */
+  /** Stores an image, or joins the push that is already storing it. */
   #storeOnce(image: ImageDetails, onProgress: FindOptions['onProgress']): Promise<ManifestFile> {
     let push = this.#pushes.get(image.id)
     if (push === undefined) {
       const listeners = new Set<FindOptions['onProgress']>()
-      const report = (bytes: number) => listeners.forEach((listener) => listener?.(bytes))
-      push = { listeners, stored: this.#store(image, report).finally(() => this.#pushes.delete(image.id)) }
+      const reportProgress = (bytes: number) => {
+        for (const listener of listeners) listener?.(bytes)
+      }
+      const stored = this.#store(image, reportProgress).finally(() => this.#pushes.delete(image.id))
+      push = { listeners, stored }
       this.#pushes.set(image.id, push)
     }
     push.listeners.add(onProgress)
     return push.stored
   }
 
-  /** Has the engine push an image into the blob store. */
+  /** Tells the engine to push an image into the blob store. */
   async #store(image: ImageDetails, onProgress: FindOptions['onProgress']) {
     const { blobs } = this.#context
     const fill = async () => {
@@ -254,7 +287,11 @@ export class NodeImages extends ImageSource {
         getSize: (digest) => blobs.getSize(digest),
         put: (content) => blobs.put(observed(content, ({ length }) => onProgress?.(length))),
       })
-      const sizes = pushed.layers.map(async (layer) => measureLayer(layer, await blobs.lastBytes(layer, 4)))
+      const sizes = pushed.layers.map(async (layer) => {
+        // A gzip stream ends with its uncompressed size.
+        const trailer = await blobs.lastBytes(layer, 4)
+        return measureLayer(layer, trailer)
+      })
       const manifest = writeManifest(pushed, await Promise.all(sizes))
       this.#keep(manifest.config.digest, 'deploy')
       return manifest
@@ -262,8 +299,8 @@ export class NodeImages extends ImageSource {
     return blobs.add(fill)
   }
 
-  /** Learns the config's digest from a push to a registry that claims to have every blob. */
-  async #probe(image: ImageDetails): Promise<string> {
+  /** Learns the digest of an image's config from a push. The target claims to have every blob, so none is sent. */
+  async #fetchConfigDigest(image: ImageDetails): Promise<string> {
     const manifest = await this.#push(image, {
       getSize: () => 0,
       put: () => Promise.reject(new Error('the engine sent a blob that the registry has')),
@@ -287,53 +324,84 @@ export class NodeImages extends ImageSource {
     this.#stopped.signal.throwIfAborted()
     const { image } = request
     this.#keep(image, 'deploy')
-    const running = this.#jobs.get(image)
-    // A new leader takes over a running transfer. Its first request names no source.
-    const isSame =
-      running?.request.into === request.into &&
-      running.request.manifest === request.manifest &&
-      (request.source ?? running.request.source) === running.request.source
-    if (!isSame) running?.stop()
-    const end = () => {
-      job.stop()
-      if (this.#jobs.get(image) === job) this.#jobs.delete(image)
-    }
-    const job: TransferJob = isSame ? running : new TransferJob(this.#context, request, end)
-    this.#jobs.set(image, job)
-    let result: TransferState | undefined
+    const job = this.#ensureJob(request)
     try {
-      return (result = await job.poll())
-    } finally {
-      if (result?.state !== 'running') end()
+      const result = await job.poll()
+      if (result.state !== 'running') this.#endJob(image, job)
+      return result
+    } catch (error) {
+      this.#endJob(image, job)
+      throw error
     }
   }
 
+  /** Returns the job that serves a request. A job for the same image with other parameters is replaced. */
+  #ensureJob(request: TransferRequest): TransferJob {
+    const running = this.#jobs.get(request.image)
+    if (running !== undefined && isSameTransfer(running.request, request)) return running
+
+    running?.stop()
+    const job: TransferJob = new TransferJob(this.#context, request, () => this.#endJob(request.image, job))
+    this.#jobs.set(request.image, job)
+    return job
+  }
+
+  #endJob(image: string, job: TransferJob): void {
+    job.stop()
+    if (this.#jobs.get(image) === job) this.#jobs.delete(image)
+  }
+
+  /** Removes the images that the leader does not list, and reports those that remain. See `imageCalls.sweep`. */
   async #sweep(used: ReadonlySet<string>, wanted: ReadonlySet<string>) {
     const { blobs, cache } = this.#context
-    await blobs.remove(this.#settled().filter((image) => !used.has(image)))
-    // The blobs do not depend on the engine, so report them while it is down.
-    const cached = await cache
-      .sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
-      .catch((error: unknown) => {
-        if (!isTransient(error)) throw error
-      })
-    for (const [id, digest] of this.#configDigests)
-      if (cached?.includes(digest) === false && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
-    const stored = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
-    return { stored, ...(cached !== undefined && { cached }) }
+    await blobs.remove(this.#listExpired().filter((image) => !used.has(image)))
+
+    let cached: string[] | undefined
+    try {
+      cached = await cache.sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
+      this.#forgetConfigDigests(cached)
+    } catch (error) {
+      // The blob store does not depend on the engine, so report its images even while the engine is down.
+      if (!isTransient(error)) throw error
+    }
+
+    const stored: string[] = []
+    for (const image of blobs.list()) {
+      const manifest = blobs.find(image)
+      if (manifest !== undefined) stored.push(manifest.digest)
+    }
+    return cached === undefined ? { stored } : { stored, cached }
+  }
+
+  /** Forgets the config digests of the images that are neither in `cached` nor in their grace period. */
+  #forgetConfigDigests(cached: readonly string[]): void {
+    for (const [id, digest] of this.#configDigests) {
+      if (!cached.includes(digest) && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
+    }
   }
 
   /** Ends the grace periods that are over, and returns the stored images that have none. */
-  #settled(): readonly string[] {
+  #listExpired(): readonly string[] {
     const nowMs = this.#env.monotonicMs()
-    if (this.#stores.running === 0 && nowMs >= this.#stores.lastEndMs + graceMs.deploy)
-      for (const [digest, untilMs] of this.#keptUntilMs)
+    const mayBeDeploying = this.#stores.running > 0 || nowMs < this.#stores.lastEndMs + graceMs.deploy
+    if (!mayBeDeploying) {
+      for (const [digest, untilMs] of this.#keptUntilMs) {
         if (nowMs >= untilMs) this.#keptUntilMs.delete(digest)
+      }
+    }
     return this.#context.blobs.list().filter((image) => !this.#keptUntilMs.has(image))
   }
 
+  /** Starts or extends an image's grace period. Never shortens it. */
   #keep(digest: string, use: keyof typeof graceMs): void {
     const untilMs = this.#env.monotonicMs() + graceMs[use]
-    this.#keptUntilMs.set(digest, Math.max(untilMs, this.#keptUntilMs.get(digest) ?? untilMs))
+    const previousMs = this.#keptUntilMs.get(digest) ?? -Infinity
+    this.#keptUntilMs.set(digest, Math.max(untilMs, previousMs))
   }
+}
+
+function isSameTransfer(running: TransferRequest, request: TransferRequest): boolean {
+  if (running.into !== request.into || running.manifest !== request.manifest) return false
+  // A new leader takes over a running transfer. Its first request names no source.
+  return request.source === undefined || request.source === running.source
 }

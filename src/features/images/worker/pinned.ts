@@ -25,7 +25,8 @@ export async function requestImage(
   signal: AbortSignal,
   onProgress?: (text: string) => void,
 ): Promise<string | undefined> {
-  for (let repliedAtMs = env.monotonicMs(); ;) {
+  let repliedAtMs = env.monotonicMs()
+  for (;;) {
     try {
       const { state, image, doneBytes, totalBytes } = await ask()
       if (state !== 'running') return image
@@ -44,23 +45,35 @@ export async function buildOffer(
   images: Pick<EngineImages, 'list' | 'info'>,
   { nameHash, cacheKey }: { readonly nameHash: string; readonly cacheKey: string },
 ): Promise<ImageOffer | null> {
-  const all = await images.list()
+  const listed = await images.list()
   const isAsked = (name: string) => hashImageName(name) === nameHash
   // The containerd store may list a name with a digest among the tags.
   const findName = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
   const image =
-    all.find((image) => findName(image) !== undefined) ??
-    all.find(({ tags }) => tags.includes(localImageTag(cacheKey, 'pinned')))
+    listed.find((image) => findName(image) !== undefined) ??
+    listed.find(({ tags }) => tags.includes(localImageTag(cacheKey, 'pinned')))
   if (image === undefined) return null
   const info = await images.info()
-  const read = (digest: string | undefined): Buffer[] =>
-    (digest === undefined ? [] : listManifestPaths(files, info, image.id, digest))
-      .filter((path) => (sizeIfVisible(files, path) ?? Infinity) <= maxManifestBytes)
-      .slice(0, 1)
-      .map((path) => Buffer.from(files.read(path) ?? ''))
-  const top = read(findName(image)?.split('@')[1])
-  const manifests = [...top, ...top.flatMap(listManifests).flatMap(read)].slice(0, maxOfferedManifests)
-  return { id: image.id, manifests: manifests.map((bytes) => bytes.toString('base64')) }
+  const readManifest = (digest: string): Buffer | undefined => {
+    for (const path of listManifestPaths(files, info, image.id, digest)) {
+      const size = sizeIfVisible(files, path)
+      if (size !== undefined && size <= maxManifestBytes) return Buffer.from(files.read(path) ?? '')
+    }
+    return undefined
+  }
+
+  const pinnedDigest = findName(image)?.split('@')[1]
+  const top = pinnedDigest === undefined ? undefined : readManifest(pinnedDigest)
+  if (top === undefined) return { id: image.id, manifests: [] }
+
+  // The index of a multi-platform image refers to one manifest for each platform.
+  const manifests = [top]
+  for (const digest of listManifests(top)) {
+    const manifest = readManifest(digest)
+    if (manifest !== undefined) manifests.push(manifest)
+  }
+  const offered = manifests.slice(0, maxOfferedManifests)
+  return { id: image.id, manifests: offered.map((bytes) => bytes.toString('base64')) }
 }
 
 /**

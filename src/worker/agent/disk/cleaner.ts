@@ -22,14 +22,14 @@ const sizesTimeoutMs = 15_000
 const pullsTimeoutMs = 10_000
 const pullsPollMs = 100
 
-/** The images that this node holds for others. */
+/** The built images that this node stores, so that other nodes can copy them. */
 export interface StoredImages {
   /**
-   * Deletes those that no recent spec has, or only lists them.
-   * @param unneededOf returns those of the digests that may go.
+   * Deletes the images that no recent service spec uses. A dry run only lists them.
+   * @param findUnneeded returns the digests that no service needs.
    */
   prune(
-    unneededOf: (digests: readonly string[]) => Promise<readonly string[]>,
+    findUnneeded: (digests: readonly string[]) => Promise<readonly string[]>,
     dryRun: boolean,
   ): Promise<Pick<PruneReport, 'builds' | 'storedBytes'> & { readonly freedBytes: number }>
 }
@@ -57,7 +57,7 @@ export interface LocalTask {
   readonly status: Pick<TaskReport, 'state' | 'timestampMs' | 'container'>
 }
 
-/** One removal that makes room. */
+/** One removal that frees disk space. */
 type CleaningStep = { readonly image: PulledImage } | { readonly container: string }
 
 /** Removes images that Skep has pulled and nothing needs. Calls must not overlap. See "Disks" in ../DESIGN.md. */
@@ -88,13 +88,14 @@ export class Cleaner {
     for (const step of await this.#plan()) {
       // Layers are shared, so only a new measurement tells what a removal has freed.
       if (stopped.aborted || isEnough()) break
-      // Podman fails a pull if a layer that it has skipped goes away. Without room, the pull would fail too.
+      // Podman fails a pull if a layer that it reuses is removed. Under disk pressure, the pull would fail anyway.
       if (engine.isPulling && !isUnderPressure()) return { done, warnings, isInterrupted: true }
       if ('image' in step && isAssigned(step.image, tasks())) continue
       const what =
         'image' in step ? `the image ${getImageName(step.image)}` : `the container ${step.container}`
       try {
-        await ('image' in step ? engine.removeImage(step.image) : engine.removeContainer(step.container))
+        if ('image' in step) await engine.removeImage(step.image)
+        else await engine.removeContainer(step.container)
         this.#env.log.info({}, `removed ${what} to make room`)
         done.push(step)
       } catch (error) {
@@ -104,40 +105,51 @@ export class Cleaner {
     return { done, warnings, isInterrupted: false }
   }
 
-  /** Removes all that may go, including stored builds, or only lists it. @throws like `clean`. */
+  /** Removes everything unneeded, including stored builds. A dry run only lists it. @throws like `clean`. */
   async prune(dryRun: boolean): Promise<PruneReport> {
-    const { measure, stored, session } = this.#host
+    const { measure } = this.#host
     const disk = measure()
-    const { builds, storedBytes, ...own } = (await stored?.prune(
-      (digests) => this.#unneeded(digests),
-      dryRun,
-    )) ?? { builds: [], storedBytes: 0, freedBytes: 0 }
-    for (const digests of splitIntoChunks(dryRun ? [] : builds, maxImageNames))
-      session()?.send({ type: 'images-pruned', digests: [...digests] })
-    const sizes = await this.#sizes()
+    const stored = await this.#pruneStored(dryRun)
+    const sizes = await this.#measureSizes()
     if (!dryRun) await this.#awaitPulls()
     const before = measure()
-    const { done, warnings, isInterrupted } = dryRun
+    const { done, warnings, isInterrupted }: Cleaned = dryRun
       ? { done: await this.#plan(), warnings: [], isInterrupted: false }
       : await this.clean(() => false)
-    const images = done.flatMap((step) => ('image' in step ? step.image : []))
+    const images = done.filter((step) => 'image' in step).map((step) => step.image)
     const after = measure()
-    const freedBytes = dryRun
-      ? sizes && images.reduce((sum, { id }) => sum + (sizes.imageBytes.get(id) ?? 0), 0)
-      : before && after && (done.length === 0 ? 0 : Math.max(0, after.freeBytes - before.freeBytes))
+
+    let freedBytes: number | undefined
+    if (dryRun) {
+      if (sizes) freedBytes = images.reduce((sum, { id }) => sum + (sizes.imageBytes.get(id) ?? 0), 0)
+    } else if (before && after) {
+      freedBytes = done.length === 0 ? 0 : Math.max(0, after.freeBytes - before.freeBytes)
+    }
+    if (isInterrupted) warnings.push('some images stay, because a pull is running')
     return {
       ...(disk && { usedPercent: Math.round(usedPercent(disk)) }),
       images: images.map(getImageName),
-      builds,
-      storedBytes,
+      builds: stored.builds,
+      storedBytes: stored.storedBytes,
       containers: done.length - images.length,
-      ...(freedBytes !== undefined && { freedBytes: freedBytes + own.freedBytes }),
+      ...(freedBytes !== undefined && { freedBytes: freedBytes + stored.freedBytes }),
       ...(sizes && { kept: { volumeBytes: sizes.volumeBytes, buildCacheBytes: sizes.buildCacheBytes } }),
-      warnings: [...warnings, ...(isInterrupted ? ['some images stay, because a pull is running'] : [])],
+      warnings,
     }
   }
 
-  async #sizes(): Promise<EngineSizes | undefined> {
+  /** Prunes the stored builds, and tells the leader which ones are gone. */
+  async #pruneStored(dryRun: boolean): ReturnType<StoredImages['prune']> {
+    const { stored, session } = this.#host
+    if (stored === undefined) return { builds: [], storedBytes: 0, freedBytes: 0 }
+    const result = await stored.prune((digests) => this.#findUnneeded(digests), dryRun)
+    if (dryRun) return result
+    for (const digests of splitIntoChunks(result.builds, maxImageNames))
+      session()?.send({ type: 'images-pruned', digests: [...digests] })
+    return result
+  }
+
+  async #measureSizes(): Promise<EngineSizes | undefined> {
     try {
       return await withDeadline(this.#env, sizesTimeoutMs, (signal) => this.#host.engine.sizes(signal))
     } catch (error) {
@@ -154,16 +166,18 @@ export class Cleaner {
   async #plan(): Promise<readonly CleaningStep[]> {
     const { engine, tasks, isUnderPressure } = this.#host
     // The logs of ended tasks are worth more than old images, so they go only under pressure.
-    const containers = await engine.removableContainers(isUnderPressure() ? oldEndedContainers(tasks()) : [])
+    const containers = await engine.removableContainers(
+      isUnderPressure() ? listOldEndedContainers(tasks()) : [],
+    )
     const idle = (await engine.pulledImages()).filter(
       (image) => image.containers.every((id) => containers.includes(id)) && !isAssigned(image, tasks()),
     )
-    const unneeded = new Set(await this.#unneeded(idle.flatMap(listKeys)))
+    const unneeded = new Set(await this.#findUnneeded(idle.flatMap(listKeys)))
     const removable = idle.filter((image) => listKeys(image).every((name) => unneeded.has(name)))
-    return cleaningSteps(removable, containers)
+    return orderSteps(removable, containers)
   }
 
-  async #unneeded(names: readonly string[]): Promise<readonly string[]> {
+  async #findUnneeded(names: readonly string[]): Promise<readonly string[]> {
     const needed = new Set<string>()
     for (const chunk of splitIntoChunks(names, maxImageNames))
       for (const name of await this.#ask(chunk)) needed.add(name)
@@ -197,21 +211,19 @@ const listKeys = ({ id, names }: PulledImage): readonly string[] => [imageKey(id
 /** Whether a task that has not ended uses the image. It may have no container yet. */
 function isAssigned(image: PulledImage, tasks: readonly LocalTask[]): boolean {
   const keys = listKeys(image)
-  return tasks.some(
-    (manager) => !hasEnded(manager) && keys.includes(imageKey(manager.task.spec.ContainerSpec?.Image ?? '')),
-  )
+  const unfinished = tasks.filter((localTask) => !hasEnded(localTask))
+  return unfinished.some(({ task }) => keys.includes(imageKey(task.spec.ContainerSpec?.Image ?? '')))
 }
 
 /** Returns the containers of ended tasks, oldest first. Each slot keeps its last one, whose log says why it ended. */
-function oldEndedContainers(tasks: readonly LocalTask[]): readonly string[] {
+function listOldEndedContainers(tasks: readonly LocalTask[]): readonly string[] {
   const ended = tasks
-    .filter((manager) => hasEnded(manager) && manager.status.container !== undefined)
+    .filter((localTask) => hasEnded(localTask) && localTask.status.container !== undefined)
     .sort((a, b) => a.status.timestampMs - b.status.timestampMs)
   const slots = groupBy(ended, ({ task }) => `${task.serviceId}.${task.slot}`)
   const latest = new Set(Array.from(slots.values(), (ofSlot) => ofSlot.at(-1)))
-  return ended.flatMap((manager) =>
-    latest.has(manager) ? [] : (manager.status.container?.containerId ?? []),
-  )
+  const older = ended.filter((localTask) => !latest.has(localTask))
+  return older.map(({ status }) => status.container?.containerId).filter((id) => id !== undefined)
 }
 
 /**
@@ -220,17 +232,20 @@ function oldEndedContainers(tasks: readonly LocalTask[]): readonly string[] {
  * @param images those that nothing needs, least recently used first.
  * @param containers those that may be removed, oldest first.
  */
-function cleaningSteps(
-  images: readonly PulledImage[],
-  containers: readonly string[],
-): readonly CleaningStep[] {
-  const freedBy = (count: number) => {
-    const gone = containers.slice(0, count)
-    const last = gone.at(-1)
-    return images
-      .filter((image) => image.containers.every((id) => gone.includes(id)))
-      .filter((image) => last === undefined || image.containers.includes(last))
-      .map((image) => ({ image }))
+function orderSteps(images: readonly PulledImage[], containers: readonly string[]): readonly CleaningStep[] {
+  const steps: CleaningStep[] = []
+  for (const image of images) {
+    if (image.containers.length === 0) steps.push({ image })
   }
-  return [...freedBy(0), ...containers.flatMap((container, at) => [{ container }, ...freedBy(at + 1)])]
+  const removed = new Set<string>()
+  for (const container of containers) {
+    steps.push({ container })
+    removed.add(container)
+    for (const image of images) {
+      const wasLastUser =
+        image.containers.includes(container) && image.containers.every((id) => removed.has(id))
+      if (wasLastUser) steps.push({ image })
+    }
+  }
+  return steps
 }

@@ -19,7 +19,7 @@ const watchedNodes = 10
 /** A new fault counts only if it is still there after this time. */
 const confirmMs = 5000
 
-/** Probes this node's data plane. `examine` sends all probes, and a periodic search those that disturb no service. */
+/** Probes this node's data plane. `examine` sends all probes. A periodic search sends those that reach no service. */
 export class NetworkExaminer {
   readonly switchCheck: SwitchCheck
   readonly #network: NodeNetwork
@@ -43,7 +43,7 @@ export class NetworkExaminer {
 
   /** Sends all probes. It also renews `faults`, because people examine a node after they have repaired it. */
   async examine(): Promise<readonly PathProbeResult[]> {
-    const topology = this.#topology()
+    const topology = this.#getTopology()
     if (topology === undefined) return []
     this.#watch.searchNow()
     const prober = this.#probers.doctor
@@ -66,7 +66,7 @@ export class NetworkExaminer {
   async #findFaults(): Promise<readonly DataPathFault[]> {
     const failures = this.#network.dataPath?.failures ?? []
     if (failures.length > 0) return failures.map(({ what }) => ({ text: what }))
-    const topology = this.#topology()
+    const topology = this.#getTopology()
     if (topology === undefined) return []
     const prober = this.#probers.watch
     const outward = this.#outwardProbes(prober, topology)
@@ -74,17 +74,22 @@ export class NetworkExaminer {
     const probes = [...outward, ...serviceProbes(topology, outward)].filter(
       ({ goal }) => goal === 'gateway' || goal === 'outside' || failed.includes(goal),
     )
-    // A router that does not even answer the host would cause a trace in every round.
+    // Ignore a router that does not reply to the host's pings either. It would cause a trace in every search.
     const results = await prober.run(
       [...probes, ...buildNodeProbes(topology, watchedNodes)],
       ({ hasReplyForHost }) => hasReplyForHost !== false,
     )
     if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
-    return results.flatMap((probe) => {
-      const { result, measured } = toVerdict(probe)
-      const { nodeId } = probe.probe
-      return result === 'fail' ? { text: measured, ...(nodeId !== undefined && { peerId: nodeId }) } : []
-    })
+
+    const faults: DataPathFault[] = []
+    for (const result of results) {
+      const verdict = toVerdict(result)
+      if (verdict.result !== 'fail') continue
+      const text = verdict.measured
+      const peerId = result.probe.nodeId
+      faults.push(peerId === undefined ? { text } : { text, peerId })
+    }
+    return faults
   }
 
   /** Returns the probes to the outside. An internal gateway network gets none, because they would wrongly succeed. */
@@ -92,7 +97,7 @@ export class NetworkExaminer {
     return this.#network.dataPath?.gateway?.settings.Internal ? [] : prober.outwardProbes(gatewayNamespace)
   }
 
-  #topology(): ProbeTopology | undefined {
+  #getTopology(): ProbeTopology | undefined {
     const { tables, dataPath } = this.#network
     if (tables === undefined || dataPath === undefined) return undefined
     const path = `/run/netns/${getNamespaceName(gatewayNetworkId)}`
@@ -108,12 +113,11 @@ function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] 
 
 function serviceProbes(topology: ProbeTopology, outward: readonly PathProbe[]): readonly PathProbe[] {
   const self = topology.tables.nodes.get(topology.tables.nodeId)
-  const own = self?.localAddr ?? self?.addr
-  const address = own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
-  return [
-    ...buildVirtualIpProbes(topology),
-    ...(address === undefined ? [] : buildPortProbes(topology, address)),
-  ]
+  let address = self?.localAddr ?? self?.addr
+  // Published ports are probed over IPv4. Fall back to the address at which containers reach the host.
+  if (address === undefined || isIpv6(address)) address = outward.find(({ goal }) => goal === 'host')?.target
+  if (address === undefined) return buildVirtualIpProbes(topology)
+  return [...buildVirtualIpProbes(topology), ...buildPortProbes(topology, address)]
 }
 
 /** Looks for faults of the data plane regularly, so that the node can report them without a person asking. */
@@ -133,7 +137,7 @@ export class FaultWatch {
     this.#searchAfter(faultSearchMs)
   }
 
-  /** The confirmed faults: those whose node, this one or a peer, had a fault in each of the last two searches. */
+  /** The confirmed faults. A fault is confirmed if the search before it also found one on the same node. */
   get faults(): readonly DataPathFault[] {
     return this.#faults
   }

@@ -25,14 +25,15 @@ export interface ProbeTopology {
 const sampleSize = 3
 
 /**
- * Returns a probe of full size for each other node, and another for each that shares an encrypted network. In an
+ * Returns a full-size ping for each other node, and a second one if the two nodes share an encrypted network. In an
  * encrypted swarm, each node also gets a ping through the tunnel, even if it shares no network with this one.
- * @param limit how many nodes to try. They follow this one by index, so each node is tried by as many others.
+ * @param limit how many nodes to try. They are the next ones by index, which spreads all nodes' probes evenly.
  */
 export function buildNodeProbes(topology: ProbeTopology, limit = Infinity): readonly PathProbe[] {
   const { tables, gatewayNamespace } = topology
-  const own = tables.nodes.get(tables.nodeId)?.index ?? 0
-  const distance = ({ index }: DataPathNode) => (index - own) & 0xffff
+  const ownIndex = tables.nodes.get(tables.nodeId)?.index ?? 0
+  // Indexes have 16 bits, so the mask wraps around from the last node to the first.
+  const distance = ({ index }: DataPathNode) => (index - ownIndex) & 0xffff
   const peers = [...tables.nodes.values()]
     .filter(({ id, simulated }) => id !== tables.nodeId && simulated !== true)
     .sort((a, b) => distance(a) - distance(b))
@@ -43,38 +44,37 @@ export function buildNodeProbes(topology: ProbeTopology, limit = Infinity): read
     const isEncrypted = isNetworkEncrypted || sendsEncrypted(tables.encryption)
     return { udpPort: isEncrypted ? tunnelPort : tables.port, isEncrypted }
   }
-  const shared = sharedNetworks(topology).map(({ network, endpoints, namespace }) => ({
+  const shared = listLocalNetworks(topology).map(({ network, endpoints, namespace }) => ({
     network,
     namespace,
-    byNode: groupBy(serving(endpoints), ({ nodeId }) => nodeId),
+    byNode: groupBy(listServing(endpoints), ({ nodeId }) => nodeId),
   }))
-  return peers.flatMap(({ id, index, addr }) => {
-    const inNetwork = (isEncrypted: boolean): readonly PathProbe[] => {
-      const common = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
-      const addresses = common?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
-      const details = { nodeId: id, ...describePath(isEncrypted) }
-      return buildNodeProbe(
-        `${addr} in network ${common?.network.name}`,
-        common?.namespace,
-        addresses,
-        details,
-      )
-    }
-    const probes: PathProbe[] = []
+
+  /** Returns a probe of a peer's containers in the first shared network that is encrypted, or that is not. */
+  function probeSharedNetwork({ id, addr }: DataPathNode, isEncrypted: boolean): readonly PathProbe[] {
+    const common = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
+    if (common === undefined) return []
+    const addresses = (common.byNode.get(id) ?? []).flatMap((endpoint) => endpoint.addresses)
+    const details = { nodeId: id, ...describePath(isEncrypted) }
+    return buildNodeProbe(`${addr} in network ${common.network.name}`, common.namespace, addresses, details)
+  }
+
+  const probes: PathProbe[] = []
+  for (const peer of peers) {
+    const { id, index, addr } = peer
     if (hasTunnels(tables.encryption)) {
       const details = { nodeId: id, ...describePath(true) }
       probes.push(...buildNodeProbe(`${addr} through WireGuard`, undefined, [tunnelAddress(index)], details))
     }
-    if (!hasMesh) probes.push(...inNetwork(false))
-    else if (meshPeerIds?.has(id) !== false)
-      probes.push(
-        ...buildNodeProbe(addr, gatewayNamespace, [nodeAddress(index)], {
-          nodeId: id,
-          ...describePath(false),
-        }),
-      )
-    return [...probes, ...inNetwork(true)]
-  })
+    if (!hasMesh) {
+      probes.push(...probeSharedNetwork(peer, false))
+    } else if (meshPeerIds === undefined || meshPeerIds.has(id)) {
+      const details = { nodeId: id, ...describePath(false) }
+      probes.push(...buildNodeProbe(addr, gatewayNamespace, [nodeAddress(index)], details))
+    }
+    probes.push(...probeSharedNetwork(peer, true))
+  }
+  return probes
 }
 
 /** Lists the nodes with which this one exchanges traffic of the routing mesh. See `buildMesh`. */
@@ -105,13 +105,15 @@ export function buildNodeProbe(
 
 /** Returns probes of some virtual IPs. They use a port on which no one listens, so a container refuses them. */
 export function buildVirtualIpProbes(topology: ProbeTopology): readonly PathProbe[] {
-  const probes = sharedNetworks(topology).flatMap(({ namespace, ...table }) =>
-    runningServices(table).flatMap(({ names: [name], virtualIps: [address] }): PathProbe | [] => {
-      if (address === undefined || isIpv6(address)) return []
+  const probes: PathProbe[] = []
+  for (const { namespace, ...table } of listLocalNetworks(topology)) {
+    for (const service of listRunningServices(table)) {
+      const [address] = service.virtualIps
+      if (address === undefined || isIpv6(address)) continue
       const packet = { namespace, protocol: 'tcp', address, port: probePort } as const
-      return { goal: 'virtual IP', target: `${name} at ${address}`, packets: [packet] }
-    }),
-  )
+      probes.push({ goal: 'virtual IP', target: `${service.names[0]} at ${address}`, packets: [packet] })
+    }
+  }
   return probes.slice(0, sampleSize)
 }
 
@@ -122,12 +124,12 @@ export function buildPortProbes(
 ): PathProbe[] {
   const ingress = ingressTable(tables)
   if (ingress === undefined || namespace === undefined) return []
-  // While releases differ, a port may have no task, or be closed at this address.
+  // Skip services whose tasks publish different ports, as during an update. Such a port may rightly be closed.
   const differing = [...ingress.endpoints.values()].filter(
     (endpoint) => endpoint.ports ?? endpoint.publishOptions,
   )
   const mixed = new Set(differing.map(({ serviceId }) => serviceId))
-  return runningServices(ingress)
+  return listRunningServices(ingress)
     .filter(({ id }) => !mixed.has(id))
     .filter(({ options }) => options.publishAddr.length === 0 && options.ingress !== 'local')
     .flatMap(({ ports }) => ports.filter(({ Protocol = 'tcp' }) => Protocol === 'tcp'))
@@ -139,18 +141,22 @@ export function buildPortProbes(
     }))
 }
 
-const serving = (endpoints: NetworkTable['endpoints']) =>
+const listServing = (endpoints: NetworkTable['endpoints']) =>
   [...endpoints.values()].filter((endpoint) => endpoint.serving)
 
-function runningServices({ endpoints, services }: NetworkTable): readonly DataPathService[] {
-  const ids = new Set(serving(endpoints).map(({ serviceId }) => serviceId))
+function listRunningServices({ endpoints, services }: NetworkTable): readonly DataPathService[] {
+  const ids = new Set(listServing(endpoints).map(({ serviceId }) => serviceId))
   return [...services.values()].filter(({ id }) => ids.has(id))
 }
 
-/** Returns the networks that have a container on this node, each with the namespace of one. The proxy network would drop probes. */
-function sharedNetworks({ tables, endpoints }: ProbeTopology) {
-  return [...tables.networks.values()].flatMap((table) => {
+/** Returns the networks that have a container on this node, each with the network namespace of one such container. */
+function listLocalNetworks({ tables, endpoints }: ProbeTopology) {
+  const networks: (NetworkTable & { readonly namespace: string })[] = []
+  for (const table of tables.networks.values()) {
+    // The proxy network would drop probes.
+    if (table.network.id === proxyNetwork.id) continue
     const namespace = endpoints.find(({ networkId }) => networkId === table.network.id)?.sandbox
-    return namespace === undefined || table.network.id === proxyNetwork.id ? [] : { ...table, namespace }
-  })
+    if (namespace !== undefined) networks.push({ ...table, namespace })
+  }
+  return networks
 }

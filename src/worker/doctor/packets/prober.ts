@@ -10,17 +10,18 @@ import { sendPacket, smallBytes, type Packet } from './send.js'
 import { withTrace } from './tracer.js'
 
 const replyTimeoutMs = 1500
-/** How long a trace waits for the answer to return to the host. */
+/** How long a trace waits for the reply to return to the host. */
 const traceMs = 250
-/** The most probes to trace in one run. Traces take turns. */
+/** The most probes to trace in one run. They are traced one at a time. */
 const maxTraces = 8
 const probesAtOnce = 100
 /** How much smaller than full size the pings get. From 1500 bytes, this gives the usual MTUs down to 1280. */
 const reductions = [8, 20, 40, 50, 60, 80, 100, 120, 150, 220]
 /** Addresses that are reserved for documentation, so they follow the default route. */
-const [outsideAddress, outsideAddress6] = ['192.0.2.1', '2001:db8::1']
+const outsideAddress = '192.0.2.1'
+const outsideAddress6 = '2001:db8::1'
 
-/** Returns a port above those that the kernel chooses. */
+/** Returns a number by which a trace recognizes a probe. As a port, it is above the kernel's ephemeral range. */
 export const chooseMark = (env: Env): number => 61_000 + env.randomInt(4000)
 
 /** Sends probes, and finds out where on this host the lost ones end. */
@@ -43,8 +44,8 @@ export class Prober {
    * @param namespace one whose default route leads to the host. Without one, there are no probes.
    */
   outwardProbes(namespace: string | undefined): readonly PathProbe[] {
-    const host = namespace && this.#defaultRoute(namespace)
-    const gateway = this.#defaultRoute(undefined)
+    const host = namespace && this.#readDefaultGateway(namespace)
+    const gateway = this.#readDefaultGateway(undefined)
     if (!host) return []
     const ping = { namespace, protocol: 'icmp' } as const
     const probes: PathProbe[] = [{ goal: 'host', target: host, packets: [{ ...ping, address: host }] }]
@@ -64,15 +65,15 @@ export class Prober {
   }
 
   /**
-   * @param isWanted chooses the results to return. The others are not traced, which saves running programs.
+   * @param isWanted chooses the results to return. The others are not traced, which saves calls of `nft`.
    * @throws {CommandError} if a probe is lost, and `nft` cannot trace it.
    */
   async run(
     probes: readonly PathProbe[],
     isWanted: (result: PathProbeResult) => boolean = () => true,
   ): Promise<readonly PathProbeResult[]> {
-    const all = await Promise.all(mapLimit(probes, probesAtOnce, (probe) => this.#try(probe)))
-    const results = all.filter(isWanted)
+    const attempts = await Promise.all(mapLimit(probes, probesAtOnce, (probe) => this.#try(probe)))
+    const results = attempts.filter(isWanted)
     const lost = results
       .filter(({ outcome }) => outcome === 'lost' || outcome === 'refused')
       .slice(0, maxTraces)
@@ -83,7 +84,9 @@ export class Prober {
     this.#tracing = withTrace(this.#runner, options, async (trace) => {
       for (const result of lost) {
         if (this.#isClosed) return
-        const packet = { ...result.probe.packets[0], bytes: result.largestBytes ? result.bytes : smallBytes }
+        // If smaller packets arrive, only one of full size shows where the probe is dropped.
+        const bytes = result.largestBytes ? result.bytes : smallBytes
+        const packet = { ...result.probe.packets[0], bytes }
         const send = () => sendPacket(this.#env, packet, options.mark, traceMs)
         const end = await trace(send, result.probe.isEncrypted === true)
         if (end !== undefined) traced.set(result, { ...result, end })
@@ -107,22 +110,29 @@ export class Prober {
         responses.find((response) => response.outcome === 'answered') ?? responses[0] ?? {}
       if (outcome === 'answered') return { probe, outcome, bytes }
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
-      // The full size goes along, or a path that has just come up would look narrow (`contract/prober`).
-      const sizes =
-        first.bytes === 'full' ? [smallBytes, ...reductions.map((less) => bytes - less), bytes] : []
-      const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
-      const isOutward = probe.goal === 'gateway' || probe.goal === 'outside'
-      const [hasReplyForHost, ...arrived] = await Promise.all([
-        isOutward ? arrives({ protocol: 'icmp', address: first.address, hops: 1 }) : undefined,
-        ...sizes.map((size) => size >= smallBytes && arrives({ ...first, bytes: size })),
-      ])
-      if (arrived.at(-1) === true) return { probe, outcome: 'answered', bytes }
-      const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))
-      return { probe, outcome: 'lost', bytes, largestBytes, hasReplyForHost }
+      return await this.#examineLoss(probe, bytes)
     } catch (error) {
       // The container has ended meanwhile.
       return { probe, outcome: 'untried', bytes: 0, reason: errorText(error) }
     }
+  }
+
+  /** Finds out whether smaller packets of a lost probe arrive, and whether the host's own ping gets a reply. */
+  async #examineLoss(probe: PathProbe, bytes: number): Promise<PathProbeResult> {
+    const [first] = probe.packets
+    // Try the full size again too. Otherwise a path that has just come up would seem to have a small MTU.
+    const sizes = first.bytes === 'full' ? [smallBytes, ...reductions.map((less) => bytes - less), bytes] : []
+    const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
+
+    const isOutward = probe.goal === 'gateway' || probe.goal === 'outside'
+    const hostPing = isOutward ? arrives({ protocol: 'icmp', address: first.address, hops: 1 }) : undefined
+    const sizedPings = sizes.map((size) => (size < smallBytes ? false : arrives({ ...first, bytes: size })))
+    const [hasReplyForHost, ...arrived] = await Promise.all([hostPing, ...sizedPings])
+
+    const hasFullSizeArrived = arrived.at(-1) === true
+    if (hasFullSizeArrived) return { probe, outcome: 'answered', bytes }
+    const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))
+    return { probe, outcome: 'lost', bytes, largestBytes, hasReplyForHost }
   }
 
   #send(packet: Packet) {
@@ -130,7 +140,7 @@ export class Prober {
   }
 
   /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */
-  #defaultRoute(namespace: string | undefined): string | undefined {
+  #readDefaultGateway(namespace: string | undefined): string | undefined {
     const routes = libc.inNamespace(namespace, () => readFileSync('/proc/thread-self/net/route', 'utf8'))
     const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []
     return hop && Buffer.from(hop, 'hex').reverse().join('.')

@@ -3,12 +3,12 @@ import { CommandError, type CommandRunner } from '../../dataplane/apply/command-
 import type { Hook, PacketPath } from './packet-paths.js'
 
 export interface DroppingRule {
-  /** The program that lists and changes the rule. */
+  /** The command that lists and changes the rule. */
   readonly command: 'nft' | 'iptables' | 'ip6tables' | 'iptables-legacy'
   /** For `nft`, with the family: `inet filter`. */
   readonly table: string
   readonly chain: string
-  /** The rule in the syntax of `program`. Absent if the chain's policy dropped the packet. */
+  /** The rule in the syntax of `command`. Absent if the chain's policy dropped the packet. */
   readonly text?: string
 }
 
@@ -17,63 +17,78 @@ export async function nftablesRule(
   runner: CommandRunner,
   { family, table, chain, handle }: NonNullable<PacketPath['drop']>,
 ): Promise<DroppingRule> {
-  const lines = (command: string, ...args: string[]) =>
-    runner.run(command, args).then(
-      (output) => output.split('\n'),
-      // Each program fails on some rules of the other, or of its own newer versions.
-      (error: unknown) => (error instanceof CommandError ? [] : Promise.reject(error as Error)),
-    )
+  async function readLines(command: string, ...args: string[]): Promise<string[]> {
+    try {
+      const output = await runner.run(command, args)
+      return output.split('\n')
+    } catch (error) {
+      // Each command fails on some rules that the other one, or a newer version of itself, has written.
+      if (error instanceof CommandError) return []
+      throw error
+    }
+  }
+
   const command = family === 'ip6' ? 'ip6tables' : 'iptables'
   const [listing, asIptables] = await Promise.all([
-    lines('nft', '--handle', '--terse', '--stateless', 'list', 'table', family, table),
-    family.startsWith('ip') ? lines(command, '-t', table, '-S', chain) : [],
+    readLines('nft', '--handle', '--terse', '--stateless', 'list', 'table', family, table),
+    family.startsWith('ip') ? readLines(command, '-t', table, '-S', chain) : [],
   ])
-  const rules = listing.slice(listing.findIndex((line) => line.startsWith(`\tchain ${chain} {`)) + 1)
-  const ofChain = rules.filter((line) => / # handle \d+$/.test(line))
-  const position = ofChain.findIndex((line) => line.endsWith(` # handle ${handle}`))
+  const chainStart = listing.findIndex((line) => line.startsWith(`\tchain ${chain} {`))
+  const nftRules = listing.slice(chainStart + 1).filter((line) => / # handle \d+$/.test(line))
+  // iptables shows no handles, but lists a chain's rules in the same order as nft.
+  const position = nftRules.findIndex((line) => line.endsWith(` # handle ${handle}`))
+
+  let rule: DroppingRule
+  let text: string | undefined
   const isIptables = asIptables.some((line) => /^-[PN] /.test(line))
-  const found = isIptables
-    ? asIptables.filter((line) => line.startsWith('-A '))[position]?.replace(`-A ${chain} `, '')
-    : ofChain[position]?.replace(/ # handle \d+$/, '').trim()
-  return {
-    ...(isIptables ? { command, table } : { command: 'nft', table: `${family} ${table}` }),
-    chain,
-    ...(handle !== undefined && { text: found ?? `handle ${handle}` }),
+  if (isIptables) {
+    rule = { command, table, chain }
+    const iptablesRules = asIptables.filter((line) => line.startsWith('-A '))
+    text = iptablesRules[position]?.replace(`-A ${chain} `, '')
+  } else {
+    rule = { command: 'nft', table: `${family} ${table}`, chain }
+    text = nftRules[position]?.replace(/ # handle \d+$/, '').trim()
   }
+  if (handle === undefined) return rule
+  return { ...rule, text: text ?? `handle ${handle}` }
 }
 
 /**
  * Finds the rule of iptables-legacy that dropped a packet, by its counter. That firewall has no trace.
  * @param before the output of `iptables-legacy-save -c` before the packet was sent.
- * @param bytes the packet's size. It tells the rule from others that count foreign packets.
+ * @param bytes the packet's size. It distinguishes the rule from those that have dropped other packets meanwhile.
  */
 export function legacyRule(
   before: string,
   after: string,
   { hook, bytes }: { readonly hook: Hook; readonly bytes: number },
 ): Omit<DroppingRule, 'command'> | undefined {
-  const old = new Map(droppingRules(before).map(({ key, bytes }) => [key, bytes]))
-  const risen = droppingRules(after)
-    .map((counter) => ({ ...counter, bytes: counter.bytes - (old.get(counter.key) ?? 0) }))
-    .filter(
-      (counter) =>
-        counter.bytes >= bytes &&
-        (counter.rule.text !== undefined || counter.rule.chain === hook.toUpperCase()),
-    )
-  return (risen.find((counter) => counter.bytes % bytes === 0) ?? risen[0])?.rule
+  const oldBytes = new Map(parseDropCounters(before).map(({ key, bytes }) => [key, bytes]))
+  let firstCandidate: Omit<DroppingRule, 'command'> | undefined
+  for (const counter of parseDropCounters(after)) {
+    const { rule } = counter
+    const increase = counter.bytes - (oldBytes.get(counter.key) ?? 0)
+    const isPolicyOfOtherHook = rule.text === undefined && rule.chain !== hook.toUpperCase()
+    if (increase < bytes || isPolicyOfOtherHook) continue
+    if (increase % bytes === 0) return rule
+    firstCandidate ??= rule
+  }
+  return firstCandidate
 }
 
 /** Returns the rules and policies that drop packets, each with the bytes that it has counted. */
-function droppingRules(saved: string) {
+function parseDropCounters(saved: string) {
+  const policyLine = /^:(?<chain>\S+) DROP \[\d+:(?<bytes>\d+)\]/
+  const ruleLine = /^\[\d+:(?<bytes>\d+)\] -A (?<chain>\S+) (?<text>.*-j (DROP|REJECT)\b.*)/
+  const counters: { key: string; bytes: number; rule: Omit<DroppingRule, 'command'> }[] = []
   let table = ''
-  return saved.split('\n').flatMap((line, at) => {
+  for (const [at, line] of saved.split('\n').entries()) {
     if (line.startsWith('*')) table = line.slice(1)
-    const { chain, bytes, text } =
-      /^:(?<chain>\S+) DROP \[\d+:(?<bytes>\d+)\]/.exec(line)?.groups ??
-      /^\[\d+:(?<bytes>\d+)\] -A (?<chain>\S+) (?<text>.*-j (DROP|REJECT)\b.*)/.exec(line)?.groups ??
-      {}
-    if (chain === undefined) return []
-    const rule: Omit<DroppingRule, 'command'> = { table, chain, ...(text !== undefined && { text }) }
-    return { key: `${at} ${chain} ${text}`, bytes: Number(bytes), rule }
-  })
+    const match = policyLine.exec(line) ?? ruleLine.exec(line)
+    const { chain, bytes, text } = match?.groups ?? {}
+    if (chain === undefined) continue
+    const rule = text === undefined ? { table, chain } : { table, chain, text }
+    counters.push({ key: `${at} ${chain} ${text}`, bytes: Number(bytes), rule })
+  }
+  return counters
 }

@@ -13,7 +13,7 @@ const replyTimeoutMs = 1500
 const retryMs = 1000
 const probesAtOnce = 100
 
-/** Resolves to whether the peer answers on the path to which the swarm is about to switch. */
+/** Resolves to whether the peer responds on the path to which the swarm is about to switch. */
 export type NextPathProbe = (tables: NetworkTables, peer: DataPathNode) => Promise<boolean>
 
 /** Pings the peer through the tunnel at full size. Before encryption ends, probes the peer's VXLAN port instead. */
@@ -68,7 +68,7 @@ export class SwitchCheck {
     if (isPreparing(phase)) void this.#check(this.#phase.signal)
   }
 
-  /** Probes the peers until all of them answer. */
+  /** Probes the peers until all of them respond. */
   async #check(signal: AbortSignal): Promise<void> {
     const tables = this.#tables
     if (signal.aborted || tables?.encryption === undefined) return

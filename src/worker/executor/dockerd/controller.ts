@@ -87,7 +87,7 @@ export interface ControllerHost {
   readonly socketMounts: SocketMounts | undefined
 }
 
-/** The time that `docker restart` gets from the container's exit to the beginning of its start. */
+/** How long to wait after a container's exit to see whether `docker restart` starts it again. */
 const restartGapMs = 100
 const removalRetryMs = 100
 const conflictRetryMs = 100
@@ -144,55 +144,71 @@ export class DockerController implements Controller {
     if (!awaitsVolumes(task)) buildContainerConfig(task, this.#dependencies)
     await this.#engineStep(signal, async () => {
       if ((await this.#inspectNamed(signal)) !== undefined) return
-      const Image =
-        this.#image ?? (await this.#host.images.obtain(image, task, this.#dependencies, signal, onProgress))
-      checkPlatform(
-        systemFiles,
-        image,
-        await this.#host.cache.inspect(Image, signal),
-        this.#dependencies.node,
-      )
-      this.#image = awaitsVolumes(task) ? Image : undefined
-      if (awaitsVolumes(task)) return
-      const { isPreflight = false } = this.#dependencies
-      if (!isPreflight) await this.#createVolumes(signal)
-      // All tasks that waited for one pull get here at once, and each expands its templates.
-      await ownTurn(this.#host.env)
-      await checkConfinedVolumes(this.#host.api, task, buildContainerConfig(task, this.#dependencies), signal)
-      const network = await this.#host.networks.plan(task, signal)
-      const mounts = await this.#writeFiles(files, Image, signal)
-      const whole = buildContainerConfig(task, this.#dependencies, mounts, network)
-      const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isPreflight && mayBeNew(mount)))
-      const config = withCreatedSources(
-        { ...whole, HostConfig: { ...whole.HostConfig, Mounts: wanted } },
-        this.#host.api.engine.apiVersion,
-      )
-      const body = usesDiscovery(task.serviceAnnotations.labels)
-        ? await this.#withDiscoverySocket(config, signal)
-        : ((await this.#host.socketMounts?.redirect(config)) ?? config)
-      const Labels = { ...body.Labels, [ownerLabel]: this.#host.owner.label }
+      const { images, cache } = this.#host
+      const Image = this.#image ?? (await images.obtain(image, task, this.#dependencies, signal, onProgress))
+      const details = await cache.inspect(Image, signal)
+      checkPlatform(systemFiles, image, details, this.#dependencies.node)
+      if (awaitsVolumes(task)) {
+        this.#image = Image
+        return
+      }
+      this.#image = undefined
+
+      const body = await this.#prepareCreateBody(task, files, Image, signal)
       try {
-        const limited = await this.#host.logLimits.apply(
-          { ...body, Image, Labels },
-          signal,
-          task.origin?.logLimitBytes,
-        )
+        const limited = await this.#host.logLimits.apply(body, signal, task.origin?.logLimitBytes)
         const isPodman = this.#host.api.engine.kind === 'podman'
         const json = isPodman ? forPodman(limited) : limited
         this.#unstartedId = await this.#host.api.createContainer(taskName(task), json, signal)
       } catch (error) {
-        this.#unstartedId = await this.#afterCreateFailed(error, image, signal)
+        this.#unstartedId = await this.#recoverFromCreateError(error, image, signal)
       }
     })
   }
 
-  async #withDiscoverySocket(config: ContainerCreateBody, signal: AbortSignal): Promise<ContainerCreateBody> {
+  /** Creates the volumes, networks and files that the container needs, and returns the request that creates it. */
+  async #prepareCreateBody(
+    task: AssignedTask,
+    files: readonly PlannedFile[],
+    Image: string,
+    signal: AbortSignal,
+  ): Promise<ContainerCreateBody> {
+    const { env, api, networks, socketMounts, owner } = this.#host
+    const { isPreflight = false } = this.#dependencies
+    if (!isPreflight) await this.#createVolumes(signal)
+    // Yield to the event loop. All tasks that waited for one pull get here at once, and each expands its templates.
+    await ownTurn(env)
+    await checkConfinedVolumes(api, task, buildContainerConfig(task, this.#dependencies), signal)
+    const network = await networks.plan(task, signal)
+    const fileMounts = await this.#writeFiles(files, Image, signal)
+
+    const config = buildContainerConfig(task, this.#dependencies, fileMounts, network)
+    let Mounts = config.HostConfig?.Mounts ?? []
+    // A preflight must leave no new volume or directory behind.
+    if (isPreflight) Mounts = Mounts.filter((mount) => !mayBeNew(mount))
+    let body = withCreatedSources(
+      { ...config, HostConfig: { ...config.HostConfig, Mounts } },
+      api.engine.apiVersion,
+    )
+
+    if (usesDiscovery(task.serviceAnnotations.labels)) body = await this.#mountDiscoverySocket(body, signal)
+    else if (socketMounts !== undefined) body = await socketMounts.redirect(body)
+    return { ...body, Image, Labels: { ...body.Labels, [ownerLabel]: owner.label } }
+  }
+
+  async #mountDiscoverySocket(
+    config: ContainerCreateBody,
+    signal: AbortSignal,
+  ): Promise<ContainerCreateBody> {
     const { api, socketMounts } = this.#host
     if (socketMounts === undefined)
       throw new TaskError(`${apiLabel}=discover needs a skepd that runs on Linux`)
     const mounts = buildContainerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
     const listSources = (type: string) =>
-      mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
+      mounts
+        .filter(({ Type }) => Type === type)
+        .map(({ Source = '' }) => Source)
+        .filter((source) => source !== '')
     const volumes: string[] = []
     // Ask the engine for each volume's `device` option, because an existing volume ignores the options in the spec.
     for (const name of listSources('volume')) {
@@ -251,8 +267,8 @@ export class DockerController implements Controller {
     }
   }
 
-  /** @returns the container's ID, if an earlier call has created it. */
-  async #afterCreateFailed(error: unknown, image: string, signal: AbortSignal): Promise<string> {
+  /** Returns the container's ID if an earlier call has created it. Otherwise throws `error`, or a clearer one. */
+  async #recoverFromCreateError(error: unknown, image: string, signal: AbortSignal): Promise<string> {
     if (!(error instanceof SwarmError)) throw error
     const isConflict = error.code === 'AlreadyExists' || /name .* is already in use/.test(error.message)
     const id = isConflict ? await this.#findCreated(signal) : undefined
@@ -293,7 +309,7 @@ export class DockerController implements Controller {
       if (hasHealthCheck(container)) onStarted?.(this.#toStatus(container))
     }
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
-    const started = await this.#untilStarted(container.Id, signal, onProgress)
+    const started = await this.#waitUntilStarted(container.Id, signal, onProgress)
     if (this.#lacksSandbox(started)) {
       await this.shutdown(signal)
       throw startError('the engine ran the container without its networks')
@@ -315,8 +331,8 @@ export class DockerController implements Controller {
     await this.#reportEnd(started, signal)
   }
 
-  /** Waits until the container has ended, or runs and has a verdict on its health. */
-  async #untilStarted(
+  /** Waits until the container has ended, or runs and its health is no longer `starting`. */
+  async #waitUntilStarted(
     id: string,
     signal: AbortSignal,
     onProgress?: (message: string) => void,
@@ -412,8 +428,9 @@ export class DockerController implements Controller {
       // A task whose ports cannot be checked serves anyway. But if the check has failed because the container has
       // ended, the task must never serve, or it would displace its predecessor.
       const now = isConfirmed ? container : await this.#engineStep(signal, () => this.#inspect(signal))
-      if (now?.State.Running !== true || now.State.Pid !== container.State.Pid)
-        await abortable(signal, new Promise(() => undefined))
+      const isStillRunning = now?.State.Running === true && now.State.Pid === container.State.Pid
+      // Block until the caller learns of the exit from `wait`, and aborts.
+      if (!isStillRunning) await abortable(signal, new Promise(() => undefined))
     }
     await this.proxy?.reload(signal)
   }
@@ -429,16 +446,16 @@ export class DockerController implements Controller {
     const sandbox = this.#getSandboxPath(container)
     const isHealthy = hasHealthCheck(container)
     const dialled = listDialledPorts(this.#task, endpoints)
-    const old = this.#task.rollout?.predecessor
-    const ports = listAwaitedPorts(dialled, !isHealthy && old?.kind === 'listening' ? old.port : undefined)
+    const predecessor = this.#task.rollout?.predecessor
+    const previousPort = !isHealthy && predecessor?.kind === 'listening' ? predecessor.port : undefined
+    const ports = listAwaitedPorts(dialled, previousPort)
     const needsCheck = sandbox !== '' && !(isHealthy && ports.length === 0)
     const [open] = await Promise.all([
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
       networks.afterStart?.(this.#task),
     ])
-    this.#mainPort = dialled
-      .filter(isTcp)
-      .flatMap(({ port }) => (open?.has(port) ? parsePortNumber(port) : []))[0]
+    const main = dialled.filter(isTcp).find(({ port }) => open?.has(port))
+    this.#mainPort = main === undefined ? undefined : parsePortNumber(main.port)
     return open !== undefined
   }
 
@@ -481,8 +498,12 @@ export class DockerController implements Controller {
     }
     for (;;) {
       const container = await this.#watch.until(signal, isOver, id)
-      if (hasEnded(container) ? !(await this.#runsAgain(container, signal)) : isUnhealthy(container))
+      if (hasEnded(container)) {
+        const isRestarted = await this.#runsAgain(container, signal)
+        if (!isRestarted) return this.#reportEnd(container, signal)
+      } else if (isUnhealthy(container)) {
         return this.#reportEnd(container, signal)
+      }
       startedAt = container.State.StartedAt
     }
   }
@@ -515,7 +536,7 @@ export class DockerController implements Controller {
   async #runsAgain({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#host.events.endedByItself(Id)) return false
     await sleep(this.#host.env, restartGapMs, signal)
-    // If the engine gives no answer, the exit that it has reported stands.
+    // If the engine does not respond, trust the exit that it has reported.
     const container = await this.#inspect(signal).catch(() => undefined)
     signal.throwIfAborted()
     return container?.State.Running === true
@@ -568,16 +589,17 @@ export class DockerController implements Controller {
     const { env, networks, dataPath } = this.#host
     const task = this.#task
     const [endpoint] = networks.endpoints(task.id)
-    // Only a task that the managers stop has left the proxies. Any other would keep getting requests.
+    // Drain only a task that the managers are stopping. The proxies would keep sending requests to any other.
     const connections = endpoint && !isDesired(task) && proxyConnections(task, endpoint.sandbox)
-    const stop = () => this.#ended(signal)
+    const stop = () => this.#ensureStopped(signal)
     const isServed = () => dataPath?.servesSite(task.serviceId) === true
-    await (connections ? stopAfterRequests(env, { task, connections, isServed, stop }, signal) : stop())
+    if (connections) await stopAfterRequests(env, { task, connections, isServed, stop }, signal)
+    else await stop()
     await networks.release(task, signal)
   }
 
   /** Stops the container if it is running. @returns its ID, if it exists. */
-  async #ended(signal: AbortSignal): Promise<string | undefined> {
+  async #ensureStopped(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
     this.#outcome = undefined
     this.#unstartedId = undefined
@@ -607,7 +629,7 @@ export class DockerController implements Controller {
   }
 
   async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
-    let id = await this.#ended(signal)
+    let id = await this.#ensureStopped(signal)
     await this.#engineStep(signal, async () => {
       // Without its container, the task cannot tell whether a later one still needs the volumes.
       const inherited = id === undefined || keepsVolumes ? [] : (this.#task.assignment?.inherited ?? [])

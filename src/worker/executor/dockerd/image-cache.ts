@@ -12,14 +12,14 @@ import { taskIdLabel } from '../container-config.js'
 import { finishedStates } from './container-states.js'
 import type { PullRecords } from './pull-records.js'
 
-/** Pulls images for tasks, and remembers which of them the engine lacked. Only those are Skep's to remove. */
+/** Pulls images for tasks, and records those that the engine did not have before. Skep may remove only those. */
 export class ImageCache implements EngineDisk {
   directories: EngineDirectories | undefined
   readonly #api: EngineApi
   readonly #records: PullRecords
   #removal: Promise<unknown> = Promise.resolve()
   #last: { readonly image: string; readonly found: ImageInspect | undefined } | undefined
-  #running = 0
+  #runningPulls = 0
   #pulls = 0
 
   constructor(api: EngineApi, records: PullRecords) {
@@ -28,7 +28,7 @@ export class ImageCache implements EngineDisk {
   }
 
   get isPulling(): boolean {
-    return this.#running > 0
+    return this.#runningPulls > 0
   }
 
   get pulls(): number {
@@ -42,17 +42,19 @@ export class ImageCache implements EngineDisk {
 
   /** Describes an image that was just looked for or pulled. That usually takes no further call to the engine. */
   async inspect(image: string, signal: AbortSignal): Promise<ImageInspect | undefined> {
-    return (this.#last?.image === image ? this.#last.found : undefined) ?? this.#find(image, signal)
+    if (this.#last?.image === image && this.#last.found !== undefined) return this.#last.found
+    return this.#find(image, signal)
   }
 
   /**
-   * Gives `tag` to the image of a task's container that was created from `image` or `tag`, if the engine has lost that
-   * name. `docker system prune -a` takes all names but one even from an image in use.
+   * Recovers an image that has lost its name, because `docker system prune -a` removes all names but one even from an
+   * image in use. Looks for a task's container that was created from `image` or `tag`, and tags its image as `tag`.
    * @returns whether there is such a container.
    */
   async retag(image: string, tag: string, signal: AbortSignal): Promise<boolean> {
     for (const { Id, Image, ImageID } of await this.#api.listContainers({ label: [taskIdLabel] })) {
       signal.throwIfAborted()
+      // The engine lists the image's ID instead of its name if the name no longer refers to that image.
       if (ImageID === undefined || Image !== ImageID) continue
       const name = (await this.#api.findContainer(Id))?.Config.Image
       if (name === undefined || (name !== tag && imageKey(name) !== imageKey(image))) continue
@@ -69,7 +71,7 @@ export class ImageCache implements EngineDisk {
     signal: AbortSignal,
     progress?: PullProgress,
   ): Promise<void> {
-    this.#running++
+    this.#runningPulls++
     try {
       const before = await this.#find(image, signal)
       // The user may have the same image by its digest.
@@ -79,15 +81,22 @@ export class ImageCache implements EngineDisk {
       const after = await this.#api.findImage(image)
       this.#last = { image, found: after }
       if (after === undefined) return
-      const [id, name] = [fullId(after.Id), imageKey(image)]
+      const id = fullId(after.Id)
+      const name = imageKey(image)
       const wasPresent = present.some(({ Id }) => fullId(Id) === id)
-      if (wasPresent && (before !== undefined || this.#records.get(id) === undefined)) return
-      // If the pull has moved a user's tag, the tag stays the user's. The image can go once the tag has moved on.
-      if (before !== undefined && this.#records.get(fullId(before.Id))?.names.includes(name) !== true)
+      const isRecorded = this.#records.get(id) !== undefined
+      // The pull has changed nothing, or has only added a name to a user's image.
+      if (wasPresent && (before !== undefined || !isRecorded)) return
+
+      const movedUserTag = before !== undefined && !this.#records.get(fullId(before.Id))?.names.includes(name)
+      if (movedUserTag) {
+        // The tag stays the user's, so record only the repository. The image is removable once the tag moves again.
         this.#records.use({ id, names: [`${getRepository(name)}@`] })
-      else this.#record(after, name)
+      } else {
+        this.#record(after, name)
+      }
     } finally {
-      this.#running--
+      this.#runningPulls--
     }
   }
 
@@ -103,11 +112,15 @@ export class ImageCache implements EngineDisk {
     const images = new Map((await this.#api.listImages()).map((image) => [fullId(image.Id), image]))
     const users = groupBy(await this.#api.listContainers(), ({ ImageID = '' }) => fullId(ImageID))
     this.#records.forget(records.map(({ id }) => id).filter((id) => !images.has(id)))
-    return records.flatMap(({ id, names: own }) => {
+
+    const pulled: PulledImage[] = []
+    for (const { id, names: pulledNames } of records) {
       const image = images.get(id)
-      if (image === undefined || hasOtherName(image, own)) return []
-      return { id, names: listNames(image), containers: (users.get(id) ?? []).map(({ Id }) => Id) }
-    })
+      if (image === undefined || hasOtherName(image, pulledNames)) continue
+      const containers = (users.get(id) ?? []).map(({ Id }) => Id)
+      pulled.push({ id, names: listNames(image), containers })
+    }
+    return pulled
   }
 
   removeImage(image: PulledImage): Promise<void> {
@@ -117,12 +130,13 @@ export class ImageCache implements EngineDisk {
   }
 
   async removableContainers(ids: readonly string[]): Promise<readonly string[]> {
-    const all = ids.length === 0 ? [] : await this.#api.listContainers()
-    // Keep containers with anonymous volumes. Skep deletes no volume to free space, so these would be orphaned.
-    const removable = all.filter(
-      ({ State = '', Mounts }) =>
-        finishedStates.has(State) && !Mounts?.some(({ Name = '' }) => anonymousName.test(Name)),
-    )
+    if (ids.length === 0) return []
+    const containers = await this.#api.listContainers()
+    const removable = containers.filter(({ State = '', Mounts }) => {
+      // Keep containers with anonymous volumes. Skep deletes no volume to free space, so these would be orphaned.
+      const hasAnonymousVolume = Mounts?.some(({ Name = '' }) => anonymousName.test(Name))
+      return finishedStates.has(State) && !hasAnonymousVolume
+    })
     return ids.filter((id) => removable.some(({ Id }) => Id === id))
   }
 
@@ -133,12 +147,15 @@ export class ImageCache implements EngineDisk {
 
   async sizes(signal: AbortSignal): Promise<EngineSizes> {
     const { Images, Volumes, BuildCache } = await this.#api.diskUsage(signal)
-    const known = (size = 0) => Math.max(0, size)
-    const sum = (sizes: readonly (number | undefined)[] = []) => sizes.map(known).reduce((a, b) => a + b, 0)
+    const imageBytes = new Map<string, number>()
+    for (const { Id, Size, SharedSize } of Images ?? []) {
+      const unsharedBytes = sizeOrZero(Size) - sizeOrZero(SharedSize)
+      imageBytes.set(fullId(Id), Math.max(0, unsharedBytes))
+    }
+    const sum = (sizes: readonly (number | undefined)[] = []) =>
+      sizes.map(sizeOrZero).reduce((a, b) => a + b, 0)
     return {
-      imageBytes: new Map(
-        Images?.map(({ Id, Size, SharedSize }) => [fullId(Id), known(known(Size) - known(SharedSize))]),
-      ),
+      imageBytes,
       volumeBytes: sum(Volumes?.map(({ UsageData }) => UsageData?.Size)),
       buildCacheBytes: sum(BuildCache?.map(({ Size }) => Size)),
     }
@@ -165,10 +182,11 @@ export class ImageCache implements EngineDisk {
   /** Looks at the image again first, because a user may have tagged it since it was listed. */
   async #remove(id: string): Promise<void> {
     const image = await this.#api.findImage(id)
-    const own = this.#records.get(id)?.names ?? []
-    if (image !== undefined && hasOtherName(image, own)) throw new Error('a user has given it a name')
-    // Engines remove an image by its ID only if it has one name. Only this last step checks for containers.
-    const names = image === undefined ? [] : listNames(image).filter((name) => own.includes(name))
+    const pulledNames = this.#records.get(id)?.names ?? []
+    if (image !== undefined && hasOtherName(image, pulledNames)) throw new Error('a user has given it a name')
+    // Engines remove an image by its ID only if it has one name, so remove the other names first. Only the removal by
+    // ID fails if a container uses the image.
+    const names = image === undefined ? [] : listNames(image).filter((name) => pulledNames.includes(name))
     for (const name of [...names.slice(1), id]) await tolerating([404], this.#api.removeImage(name))
     this.#records.forget([id])
   }
@@ -181,9 +199,15 @@ function listNames({ RepoTags, RepoDigests }: ImageSummary): readonly string[] {
 
 const getRepository = (key: string): string => key.replace(/@.*|:[^:/]*$/, '')
 
-/** Whether the image has a name that no pull of `own` gave it. A pull adds digests of its repository by itself. */
-function hasOtherName(image: ImageSummary, own: readonly string[]): boolean {
-  return listNames(image).some((name) =>
-    name.includes('@') ? !own.map(getRepository).includes(getRepository(name)) : !own.includes(name),
-  )
+/** Engines report an unknown size as -1. */
+const sizeOrZero = (size = 0): number => Math.max(0, size)
+
+/** Whether the image has a name that did not come from pulling `pulledNames`. */
+function hasOtherName(image: ImageSummary, pulledNames: readonly string[]): boolean {
+  const pulledRepositories = pulledNames.map(getRepository)
+  return listNames(image).some((name) => {
+    // Pulling a tag also adds the name `REPOSITORY@DIGEST`.
+    if (name.includes('@')) return !pulledRepositories.includes(getRepository(name))
+    return !pulledNames.includes(name)
+  })
 }

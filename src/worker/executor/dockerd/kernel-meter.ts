@@ -73,10 +73,14 @@ export class KernelMeter implements Meter {
   }
 
   async measure(tasks: readonly MeasuredTask[]): Promise<Reading> {
-    const { cgroups, layout } = this.#hierarchy()
+    const { cgroups, layout } = this.#detectHierarchy()
     const cpuDirectories = await this.#find(join(cgroups, layout.cpuTree), tasks)
     const memoryDirectories = await this.#find(join(cgroups, layout.memoryTree), tasks)
-    const reading = { atMs: this.#env.monotonicMs(), node: this.#node(), tasks: new Map<string, Counters>() }
+    const reading = {
+      atMs: this.#env.monotonicMs(),
+      node: this.#readNodeCounters(),
+      tasks: new Map<string, Counters>(),
+    }
     await inSlices(this.#env, tasks, ({ task, containerId }) => {
       const memoryDirectory = memoryDirectories.get(containerId)
       const cpuSeconds = read(cpuDirectories.get(containerId), layout.cpu) / layout.cpuUnitsPerSecond
@@ -90,9 +94,10 @@ export class KernelMeter implements Meter {
   }
 
   async availableMemory(tasks: readonly MeasuredTask[]): Promise<number> {
-    const { cgroups, layout } = this.#hierarchy()
+    const { cgroups, layout } = this.#detectHierarchy()
     const tree = join(cgroups, layout.memoryTree)
     const directories = await this.#find(tree, tasks)
+    // The cgroups above the containers may have limits too. The loop adds each one's parent, up to the root of the tree.
     const above = new Set(tasks.map(({ containerId }) => dirname(directories.get(containerId) ?? tree)))
     let bytes = parseCounter(readFileSync(join(this.#root, 'proc/meminfo'), 'utf8'), 'MemAvailable:') * 1024
     for (const directory of above) {
@@ -121,19 +126,20 @@ export class KernelMeter implements Meter {
       tasks.every(({ containerId }) => directories.has(containerId))
     if (isComplete(known)) return known
     const found = new Map<string, string>()
-    for (const directory of new Set([...Array.from(known.values(), (path) => dirname(path)), tree])) {
+    const parents = Array.from(known.values(), (path) => dirname(path))
+    for (const directory of new Set([...parents, tree])) {
       if (!isComplete(found)) await search(directory, found)
     }
     this.#directories.set(tree, found)
     return found
   }
 
-  #hierarchy(): { readonly cgroups: string; readonly layout: Layout } {
+  #detectHierarchy(): { readonly cgroups: string; readonly layout: Layout } {
     const cgroups = join(this.#root, 'sys/fs/cgroup')
     return { cgroups, layout: existsSync(join(cgroups, 'cgroup.controllers')) ? cgroupV2 : cgroupV1 }
   }
 
-  #node(): Counters {
+  #readNodeCounters(): Counters {
     const proc = join(this.#root, 'proc')
     const [, ...ticks] = readFileSync(join(proc, 'stat'), 'utf8').split(/\s+/, 8)
     const [user = 0, nice = 0, system = 0, _idle, _iowait, irq = 0, softirq = 0] = ticks.map(Number)

@@ -32,7 +32,9 @@ export function withLogLimit(
   if (!unlimitedDrivers.includes(Type)) return own
   const inherited = unlimitedDrivers.includes(defaults.Type ?? '') ? defaults : {}
   const options = { ...inherited.Config, ...own?.Config }
-  if (options['max-size'] !== undefined || /^[1-9]/.test(inherited.Size ?? '')) return own
+  // Podman reports its limit as `Size`, such as `10MB`. It is `0B` or `-1B` if there is none.
+  const hasLimit = options['max-size'] !== undefined || /^[1-9]/.test(inherited.Size ?? '')
+  if (hasLimit) return own
   const files = rotates ? Number(options['max-file']) || logFiles : 1
   const limit = {
     'max-size': String(Math.floor(limitBytes / files)),
@@ -65,12 +67,13 @@ export class LogLimits {
     limitBytes = defaultLogLimitBytes,
   ): Promise<ContainerCreateBody> {
     const own = body.HostConfig?.LogConfig
-    const isDecided =
-      own?.Config?.['max-size'] !== undefined || !['', ...unlimitedDrivers].includes(own?.Type ?? '')
-    if (limitBytes === 0 || isDecided) return body
+    const hasLimit = own?.Config?.['max-size'] !== undefined
+    const driver = own?.Type ?? ''
+    const hasOtherDriver = driver !== '' && !unlimitedDrivers.includes(driver)
+    if (limitBytes === 0 || hasLimit || hasOtherDriver) return body
     const defaults = await abortable(
       signal,
-      this.#probes.run(() => this.#defaults(body.Image)),
+      this.#probes.run(() => this.#getDefaults(body.Image)),
     )
     const LogConfig = withLogLimit(own, defaults, { limitBytes, rotates: this.#api.engine.kind !== 'podman' })
     return LogConfig === undefined ? body : { ...body, HostConfig: { ...body.HostConfig, LogConfig } }
@@ -81,7 +84,7 @@ export class LogLimits {
     await tolerating([404], this.#api.removeContainer(this.#probeName))
   }
 
-  async #defaults(image: string): Promise<LogDefaults> {
+  async #getDefaults(image: string): Promise<LogDefaults> {
     // The defaults change only when the engine restarts, which breaks its stream of events.
     const { breaks } = this.#events
     if (this.#known?.breaks !== breaks) {

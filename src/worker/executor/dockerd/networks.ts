@@ -117,8 +117,8 @@ export class EngineNetworks implements Attacher {
   /** Serializes the decisions to create or remove networks. */
   readonly #changes = new SerialQueue()
   /**
-   * The networks that the engine is still creating, by a promise that resolves at the end of that. The engine does not
-   * list them yet, and an older one would meanwhile accept a second network with the same name.
+   * The networks that the engine is still creating. Each key resolves when its creation has ended. The engine does not
+   * list these networks yet, and an older engine would meanwhile accept a second network with the same name.
    */
   readonly #creations = new Map<Promise<unknown>, readonly AssignedNetwork[]>()
   /** The requests that wait for their turn in `#changes`. */
@@ -138,12 +138,12 @@ export class EngineNetworks implements Attacher {
   }
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
-    const { endpoints } = await this.#endpoints(task, signal)
+    const { endpoints } = await this.#prepareEndpoints(task, signal)
     const [first] = endpoints
     // True if the task also uses a predefined network such as `bridge`. In that case, the container is created on the
     // predefined network, and `join` connects it to the others afterwards.
-    const begins = task.networks.filter(isNotIngress).length > listNeededNetworks(task).length
-    if (first === undefined || begins) return {}
+    const hasPredefined = task.networks.filter(isNotIngress).length > listNeededNetworks(task).length
+    if (first === undefined || hasPredefined) return {}
     const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
     return {
       NetworkMode: first[0],
@@ -153,7 +153,7 @@ export class EngineNetworks implements Attacher {
 
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     const joined = container.NetworkSettings.Networks ?? {}
-    const { endpoints, earlier } = await this.#endpoints(task, signal)
+    const { endpoints, earlier } = await this.#prepareEndpoints(task, signal)
     // A container created before this node had overlay networking is on a local bridge with the overlay's subnet. Do
     // not connect it to the overlay as well, because it would have two interfaces in one subnet.
     if (earlier.some((name) => Object.hasOwn(joined, name))) return
@@ -179,8 +179,11 @@ export class EngineNetworks implements Attacher {
   }
 
   hasLostInterface(taskId: string): boolean {
-    const task = this.#problem === undefined ? this.#onFallback.get(taskId) : undefined
-    return (task !== undefined && this.isIsolated(task)) || this.#lostEndpoints(taskId).length > 0
+    // A task on a fallback bridge counts too, once the data path works again.
+    const fallbackTask = this.#onFallback.get(taskId)
+    if (this.#problem === undefined && fallbackTask !== undefined && this.isIsolated(fallbackTask))
+      return true
+    return this.#lostEndpoints(taskId).length > 0
   }
 
   #lostEndpoints(taskId: string): readonly LocalEndpoint[] {
@@ -199,7 +202,9 @@ export class EngineNetworks implements Attacher {
 
   /** Releases the task's networks. Looks them up by task ID, because `task.networks` may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const wasLast = [forget(this.#planned, task.id), forget(this.#seen, task.id)].includes(true)
+    const freesPlanned = forget(this.#planned, task.id)
+    const freesSeen = forget(this.#seen, task.id)
+    const wasLast = freesPlanned || freesSeen
     this.#onFallback.delete(task.id)
     this.#dataPath?.withdraw(task.id)
     // An engine that crashed while it connected the container never detaches that endpoint.
@@ -233,13 +238,13 @@ export class EngineNetworks implements Attacher {
     return this.#changes.run(async () => {
       await Promise.all(this.#creations.keys())
       const networks = await this.#api.listNetworks()
-      const own = networks.filter(
-        (attachment) => isBackingNetwork(attachment) || attachment.Driver === dataPathDriver.name,
+      const managed = networks.filter(
+        (network) => isBackingNetwork(network) || network.Driver === dataPathDriver.name,
       )
-      await this.#disconnectAll(own.filter(isBackingNetwork))
+      await this.#disconnectAll(managed.filter(isBackingNetwork))
       // The gateway network comes last, because the engine keeps it for a container that is in an overlay network.
-      await this.#disconnectAll(own.filter((attachment) => !isBackingNetwork(attachment)))
-      for (const network of own) await this.#remove(network)
+      await this.#disconnectAll(managed.filter((network) => !isBackingNetwork(network)))
+      for (const network of managed) await this.#remove(network)
       await this.#gateway?.restore(networks)
     })
   }
@@ -252,9 +257,9 @@ export class EngineNetworks implements Attacher {
     if (networks.length === 0) return
     for (const { Id, State = '', NetworkSettings } of await this.#api.listContainers()) {
       if (!activeStates.has(State)) continue
-      for (const network of networks.filter(({ Name }) =>
-        Object.hasOwn(NetworkSettings?.Networks ?? {}, Name),
-      )) {
+      const joined = NetworkSettings?.Networks ?? {}
+      for (const network of networks) {
+        if (!Object.hasOwn(joined, network.Name)) continue
         await this.#api.disconnectNetwork(network.Id, Id).catch((error: unknown) => {
           this.#env.log.warn(
             { container: Id, network: network.Name, err: error },
@@ -265,25 +270,29 @@ export class EngineNetworks implements Attacher {
     }
   }
 
-  /** Returns the name and endpoint settings of each engine network that the task's container must join. */
-  async #endpoints(task: AssignedTask, signal: AbortSignal) {
+  /** Creates the engine networks that the task's container must join, and returns their names and endpoint settings. */
+  async #prepareEndpoints(task: AssignedTask, signal: AbortSignal) {
     const networks = listNeededNetworks(task)
     // The engine adds the gateway network by itself only if an overlay network leaves the container without a route.
     const isAutomatic = listOverlayNetworks(task).length > 0 && !hasEngineRoute(task)
     const needsGateway = isPublished(task) && !isAutomatic && this.#dataPath !== undefined
     if (networks.length === 0 && !needsGateway) return { endpoints: [], earlier: [] }
-    this.#planned.set(
-      task.id,
-      networks.flatMap(({ network, privateName = [] }) => [network.id, privateName].flat()),
-    )
+
+    const planned: string[] = []
+    for (const { network, privateName } of networks) {
+      planned.push(network.id)
+      if (privateName !== undefined) planned.push(privateName)
+    }
+    this.#planned.set(task.id, planned)
     const { backingNetworks, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
     if (this.#dataPath !== undefined && driver === bridgeDriver) this.#onFallback.set(task.id, task)
-    const endpoints = networks.flatMap((attachment, index) => {
-      const backingNetwork = backingNetworks[index]
-      return backingNetwork === undefined
-        ? []
-        : [[backingNetwork.name, endpointSettings(task, attachment, backingNetwork.driver)] as const]
-    })
+
+    const endpoints: [name: string, settings: ReturnType<typeof endpointSettings>][] = []
+    for (const [index, attachment] of networks.entries()) {
+      const backing = backingNetworks[index]
+      if (backing !== undefined)
+        endpoints.push([backing.name, endpointSettings(task, attachment, backing.driver)])
+    }
     if (needsGateway && driver.gatewayNetwork !== undefined)
       endpoints.push([driver.gatewayNetwork, driver.endpoint(task)])
     return { endpoints, earlier }
@@ -299,10 +308,11 @@ export class EngineNetworks implements Attacher {
     await this.#removal
     const known = this.#find(networks, this.#lastListed)
     if (known !== undefined && this.#areOccupied(networks)) return known
-    // A creation lists the networks anyway, but it would wait for a `tidy`.
-    const listsFirst = known !== undefined || this.#isTidying || this.#tidying !== undefined
-    const found = listsFirst ? this.#find(networks, await this.#listing.run(signal)) : undefined
-    if (found !== undefined) return found
+    // The queue below lists the networks too. List them here if they probably exist, or if a `tidy` blocks the queue.
+    if (known !== undefined || this.#isTidying || this.#tidying !== undefined) {
+      const existing = this.#find(networks, await this.#listing.run(signal))
+      if (existing !== undefined) return existing
+    }
     return new Promise((resolve, reject) => {
       this.#requests.push({ networks, signal, resolve, reject })
       void this.#changes.run(() => this.#beginCreations())
@@ -322,17 +332,26 @@ export class EngineNetworks implements Attacher {
   }
 
   async #list(): Promise<readonly NetworkSummary[]> {
-    return (this.#lastListed = await this.#api.listNetworks())
+    this.#lastListed = await this.#api.listNetworks()
+    return this.#lastListed
   }
 
-  /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
-  #find(networks: readonly NeededNetwork[], all: readonly NetworkSummary[]): TaskBackingNetworks | undefined {
-    if (this.#gateway?.isAmong(all) === false) return undefined
+  /** Finds the engine networks for `networks` in `listed`. Returns undefined if any is missing. */
+  #find(
+    networks: readonly NeededNetwork[],
+    listed: readonly NetworkSummary[],
+  ): TaskBackingNetworks | undefined {
+    if (this.#gateway?.isAmong(listed) === false) return undefined
     const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
-    const found = networks.map((attachment) => findBackingNetwork(attachment, driver, all))
-    const backingNetworks = found.flatMap(({ current }) => current ?? [])
-    if (backingNetworks.length < networks.length) return undefined
-    return { backingNetworks, driver, earlier: found.flatMap(({ earlier }) => earlier) }
+    const backingNetworks: BackingNetwork[] = []
+    const earlier: string[] = []
+    for (const attachment of networks) {
+      const match = findBackingNetwork(attachment, driver, listed)
+      if (match.current === undefined) return undefined
+      backingNetworks.push(match.current)
+      earlier.push(...match.earlier)
+    }
+    return { backingNetworks, driver, earlier }
   }
 
   /**
@@ -344,15 +363,15 @@ export class EngineNetworks implements Attacher {
     const requests = this.#requests.splice(0).filter((request) => this.#admit(request))
     if (requests.length === 0) return
     try {
-      const all = await this.#list()
-      const driver = await this.#chooseDriver(all)
+      const listed = await this.#list()
+      const driver = await this.#chooseDriver(listed)
       for (const request of requests) {
         if (!this.#admit(request)) continue
         const { networks, signal, resolve } = request
         const missing = networks.filter(
-          (attachment) => findBackingNetwork(attachment, driver, all).current === undefined,
+          (attachment) => findBackingNetwork(attachment, driver, listed).current === undefined,
         )
-        const outcome = this.#create(networks, driver, all, signal)
+        const outcome = this.#create(networks, driver, listed, signal)
         const ended: Promise<unknown> = Promise.allSettled([outcome]).then(() =>
           this.#creations.delete(ended),
         )
@@ -364,45 +383,64 @@ export class EngineNetworks implements Attacher {
     }
   }
 
-  /** Returns true if a request can begin now. Rejects an aborted one, and repeats one after a conflicting creation. */
+  /** Returns true if a request can begin now. Otherwise it settles the request, and the caller must drop it. */
   #admit({ networks, signal, resolve, reject }: CreationRequest): boolean {
-    const collides = (other: AssignedNetwork) => networks.some((own) => collide(own.network, other.network))
-    const [conflict] = [...this.#creations].find(([, others]) => others.some(collides)) ?? []
-    if (signal.aborted) reject(signal.reason)
-    else if (conflict === undefined) return true
-    else resolve(conflict.then(() => this.#ensure(networks, signal)))
-    return false
+    if (signal.aborted) {
+      reject(signal.reason)
+      return false
+    }
+    const collides = (other: AssignedNetwork) =>
+      networks.some(({ network }) => collide(network, other.network))
+    for (const [creation, beingCreated] of this.#creations) {
+      if (!beingCreated.some(collides)) continue
+      // Start over when that creation has ended, because it may provide the network.
+      resolve(creation.then(() => this.#ensure(networks, signal)))
+      return false
+    }
+    return true
   }
 
   async #create(
     networks: readonly NeededNetwork[],
     driver: OverlayDriver,
-    all: readonly NetworkSummary[],
+    listed: readonly NetworkSummary[],
     signal: AbortSignal,
   ): Promise<TaskBackingNetworks> {
     const backingNetworks: BackingNetwork[] = []
     const earlier: string[] = []
     for (const attachment of networks) {
-      const { current, earlier: names } = findBackingNetwork(attachment, driver, all)
-      // Docker 28 writes a hidden address into `/etc/hosts` as `::ffff:10.0.0.2`, but it can share a subnet instead.
-      const isPrivateOne = driver === dataPathDriver && attachment.privateName !== undefined
-      const sharesSubnets = () => compareVersions(this.#api.engine.apiVersion, sharedSubnetsSince) >= 0
-      const isSubnetTaken =
-        names.length > 0 || (isPrivateOne && (attachment.isUnlisted === true || !sharesSubnets()))
-      const next = isSubnetTaken ? subnetHidingDriver : isNodeLocal(attachment) ? bridgeDriver : driver
-      this.#hasStrays ||= names.length > 0
-      earlier.push(...names)
-      backingNetworks.push(
-        current ?? { name: await this.#createBackingNetwork(attachment, next, all, signal), driver: next },
-      )
+      const { current, earlier: bridges } = findBackingNetwork(attachment, driver, listed)
+      const hasBridge = bridges.length > 0
+      if (hasBridge) this.#hasStrays = true
+      earlier.push(...bridges)
+      if (current !== undefined) {
+        backingNetworks.push(current)
+        continue
+      }
+      // A fallback bridge still occupies the subnet, so its successor must hide the subnet from the engine.
+      const newDriver = hasBridge ? subnetHidingDriver : this.#chooseBackingDriver(attachment, driver)
+      const name = await this.#createBackingNetwork(attachment, newDriver, listed, signal)
+      backingNetworks.push({ name, driver: newDriver })
     }
     return { backingNetworks, driver, earlier }
   }
 
+  /** Chooses the driver of a new engine network. @param driver the driver that this node uses for overlay networks. */
+  #chooseBackingDriver(attachment: NeededNetwork, driver: OverlayDriver): OverlayDriver {
+    if (driver === dataPathDriver && attachment.privateName !== undefined) {
+      if (attachment.isUnlisted === true) return subnetHidingDriver
+      // All private networks have the same subnet, which only Docker 28 and later allow. Do not hide it there, because
+      // Docker 28 writes a hidden address into `/etc/hosts` as `::ffff:10.0.0.2`.
+      const sharesSubnets = compareVersions(this.#api.engine.apiVersion, sharedSubnetsSince) >= 0
+      if (!sharesSubnets) return subnetHidingDriver
+    }
+    return isNodeLocal(attachment) ? bridgeDriver : driver
+  }
+
   /** Chooses the driver for overlay networks. Also creates `docker_gwbridge` if it is missing, as after a prune. */
-  async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
+  async #chooseDriver(listed: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#gateway === undefined) return bridgeDriver
-    const problem = await this.#gateway.ensure(all, this.#hadEndpoints)
+    const problem = await this.#gateway.ensure(listed, this.#hadEndpoints)
     if (problem !== this.#problem && problem !== undefined) {
       this.#env.log.warn({ problem }, 'containers of this node cannot reach those of other nodes')
     }
@@ -414,22 +452,24 @@ export class EngineNetworks implements Attacher {
   async #createBackingNetwork(
     attachment: NeededNetwork,
     driver: OverlayDriver,
-    all: readonly NetworkSummary[],
+    listed: readonly NetworkSummary[],
     signal: AbortSignal,
   ): Promise<string> {
     const { network } = attachment
     const name = network.spec.Name
-    const namesake = all.find(({ Name }) => Name === name)
+    const namesake = listed.find(({ Name }) => Name === name)
     const swarmNetworkId = namesake?.Labels?.[swarmNetworkIdLabel]
     if (swarmNetworkId !== undefined && swarmNetworkId !== network.id) {
       throw new TaskError(`an earlier network ${name} is still in use on this node`, { temporary: true })
     }
-    this.#checkSubnets(network, driver, all)
+    this.#checkSubnets(network, driver, listed)
     const sharedName = namesake === undefined ? name : `${name}.${network.id}`
-    const ownName = driver === bridgeDriver ? sharedName : (attachment.privateName ?? sharedName)
-    const own =
-      driver === dataPathDriver && attachment.privateName !== undefined ? privateIpam(attachment) : undefined
-    const owner = own && all.find(({ IPAM }) => IPAM?.Config?.some(({ IPRange }) => IPRange === own.IPRange))
+    const engineName = driver === bridgeDriver ? sharedName : (attachment.privateName ?? sharedName)
+    const isPrivateNetwork = driver === dataPathDriver && attachment.privateName !== undefined
+    const ipam = isPrivateNetwork ? privateIpam(attachment) : undefined
+    const hasSameRange = ({ IPAM }: NetworkSummary) =>
+      IPAM?.Config?.some(({ IPRange }) => IPRange === ipam?.IPRange)
+    const owner = ipam === undefined ? undefined : listed.find(hasSameRange)
     if (owner !== undefined) {
       // A task that has ended keeps its network while it is in the history, but the managers have reused its address.
       await this.#remove(owner)
@@ -439,10 +479,10 @@ export class EngineNetworks implements Attacher {
     }
     try {
       const body = isNodeLocal(attachment)
-        ? nodeLocalNetwork(network, await readConfiguration(this.#api, network, all, signal), ownName)
+        ? nodeLocalNetwork(network, await readConfiguration(this.#api, network, listed, signal), engineName)
         : {
-            ...engineNetwork(network, driver, ownName),
-            ...(own && { IPAM: { Driver: 'default' as const, Config: [own] } }),
+            ...engineNetwork(network, driver, engineName),
+            ...(ipam && { IPAM: { Driver: 'default' as const, Config: [ipam] } }),
           }
       await this.#api.createNetwork(body, signal)
     } catch (error) {
@@ -451,7 +491,7 @@ export class EngineNetworks implements Attacher {
         cause: error,
       })
     }
-    return ownName
+    return engineName
   }
 
   /**
@@ -460,14 +500,14 @@ export class EngineNetworks implements Attacher {
    * @throws {TaskError} on an overlap. The error is marked as temporary if the other network backs a swarm network,
    * because skepd removes such networks once they are unused.
    */
-  #checkSubnets({ id, spec, ipam }: Network, driver: OverlayDriver, all: readonly NetworkSummary[]): void {
-    const others = all.filter(
+  #checkSubnets({ id, spec, ipam }: Network, driver: OverlayDriver, listed: readonly NetworkSummary[]): void {
+    const others = listed.filter(
       (other) => other.Labels?.[swarmNetworkIdLabel] !== id && other.IPAM?.Driver !== 'null',
     )
     const ofEngine = others.flatMap((other) =>
       (other.IPAM?.Config ?? []).map(({ Subnet: subnet = '' }) => ({
         subnet,
-        // The users of this task's stack read the error.
+        // Do not name a swarm network, because it may belong to another stack than the one whose users see this error.
         what: isBackingNetwork(other) ? 'another network of the swarm' : `network ${other.Name}`,
         temporary: isBackingNetwork(other),
       })),
@@ -499,7 +539,9 @@ export class EngineNetworks implements Attacher {
       const names = Object.keys(NetworkSettings?.Networks ?? {})
       const taskId = Labels?.[taskIdLabel]
       if (taskId !== undefined && !finishedStates.has(State)) this.#seen.set(taskId, names)
-      if (taskId === undefined && activeStates.has(State)) for (const name of names) standalone.add(name)
+      if (taskId === undefined && activeStates.has(State)) {
+        for (const name of names) standalone.add(name)
+      }
     }
     this.#hasStrays = false
     const onDataPath = new Map(
@@ -520,8 +562,12 @@ export class EngineNetworks implements Attacher {
       const names = isReplaced || successor === undefined ? [network.Name] : [network.Name, successor]
       if (this.#isPlanned(network) && !isReplaced) continue
       if (names.some((name) => isUsed(this.#seen, name))) continue
-      if (names.some((name) => standalone.has(name))) this.#hasStrays = true
-      else await (this.#removal = this.#remove(network))
+      if (names.some((name) => standalone.has(name))) {
+        this.#hasStrays = true
+        continue
+      }
+      this.#removal = this.#remove(network)
+      await this.#removal
     }
   }
 
@@ -558,9 +604,9 @@ export class EngineNetworks implements Attacher {
 function findBackingNetwork(
   attachment: NeededNetwork,
   driver: OverlayDriver,
-  all: readonly NetworkSummary[],
+  listed: readonly NetworkSummary[],
 ): { readonly current: BackingNetwork | undefined; readonly earlier: readonly string[] } {
-  const made = all
+  const made = listed
     .filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === attachment.network.id)
     .filter((network) => !isPrivate(network) || network.Name === attachment.privateName)
   const isCurrent = ({ Driver }: NetworkSummary) =>
@@ -577,18 +623,14 @@ function findBackingNetwork(
  * a container for all others in its network, and no setting turns that off. All stacks share the proxy network, so each
  * task joins it through an engine network of its own.
  */
-const listNeededNetworks = (task: AssignedTask): readonly NeededNetwork[] => [
-  ...listOverlayNetworks(task).map((attachment) =>
-    attachment.network.id === proxyNetwork.id
-      ? {
-          ...attachment,
-          privateName: `${proxyNetwork.name}.${task.id}`,
-          isUnlisted: attachment === unlistedNetwork(task),
-        }
-      : attachment,
-  ),
-  ...task.networks.filter(isNodeLocal),
-]
+function listNeededNetworks(task: AssignedTask): readonly NeededNetwork[] {
+  const overlays = listOverlayNetworks(task).map((attachment) => {
+    if (attachment.network.id !== proxyNetwork.id) return attachment
+    const privateName = `${proxyNetwork.name}.${task.id}`
+    return { ...attachment, privateName, isUnlisted: attachment === unlistedNetwork(task) }
+  })
+  return [...overlays, ...task.networks.filter(isNodeLocal)]
+}
 
 /** True for an engine network that belongs to one task. */
 const isPrivate = ({ Driver, Labels }: NetworkSummary): boolean =>
@@ -607,11 +649,9 @@ const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ing
 
 /** Whether two networks have the same name or overlapping subnets. */
 function collide(a: Network, b: Network): boolean {
+  if (a.spec.Name === b.spec.Name) return true
   const listSubnets = ({ ipam }: Network) => (ipam?.configs ?? []).map(({ subnet }) => subnet)
-  return (
-    a.spec.Name === b.spec.Name ||
-    listSubnets(a).some((own) => listSubnets(b).some((other) => doOverlap(own, other)))
-  )
+  return listSubnets(a).some((subnet) => listSubnets(b).some((other) => doOverlap(subnet, other)))
 }
 
 const isUsed = (users: NetworkUsers, network: string) =>

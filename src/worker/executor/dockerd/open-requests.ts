@@ -10,7 +10,7 @@ import { stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import type { AssignedTask } from '../interface.js'
 
 const pollMs = 100
-/** A request that is older than this probably never ends, like a stream without a mark. */
+/** A request that is older than this probably never ends. It may be a stream that the proxy did not recognize. */
 const longestRequestMs = 20_000
 /** The time that a server gets after its stop signal to close its streams by itself. */
 const closeStreamsMs = 300
@@ -34,23 +34,22 @@ export interface SiteStop {
 
 /**
  * Stops a site's task once the proxies have closed their connections, or after its stop grace period. Many servers drop
- * their open requests at the stop signal. A proxy soon closes a connection that has none.
+ * their open requests at the stop signal. The proxies soon close idle connections.
  *
- * While no other task serves, visitors wait for this stop. Then only ordinary requests delay it. Streams are reset
- * after the signal, because other servers would wait for them.
+ * If no other task serves the site, visitors are waiting for this one's replacement. In that case streams do not delay
+ * the stop. They are reset after the signal, because some servers do not exit while a stream is open.
  */
 export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortSignal): Promise<void> {
   const { task, connections: proxied } = site
   const beganMs = env.monotonicMs()
   async function mustWait(): Promise<boolean> {
-    const [open, waitedMs] = [proxied.list(), env.monotonicMs() - beganMs]
+    const open = proxied.list()
+    const waitedMs = env.monotonicMs() - beganMs
     if (open.length === 0 || waitedMs >= 1000 * stopTimeoutSeconds(task)) return false
     if (site.isServed()) return true
     const streams = await proxied.streamsAmong(open)
-    return open.some(
-      (connection) =>
-        !streams.has(connection) && Math.max(connection.peerSilentMs, waitedMs) < longestRequestMs,
-    )
+    const requests = open.filter((connection) => !streams.has(connection))
+    return requests.some(({ peerSilentMs }) => Math.max(peerSilentMs, waitedMs) < longestRequestMs)
   }
   async function resetStreams(): Promise<void> {
     if (!site.isServed()) proxied.reset(await proxied.streamsAmong(proxied.list()))
@@ -68,13 +67,14 @@ export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortS
  */
 export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConnections | undefined {
   const ports = parseRoutes(task.serviceAnnotations.labels).map(({ port }) => port)
-  const [own = ''] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
-  const subnet = parseIpSubnet(own)
+  const [address = ''] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
+  const subnet = parseIpSubnet(address)
   if (subnet === undefined || ports.length === 0) return undefined
   return {
     list: () =>
       connections(sandbox).filter(({ port, peerAddress }) => {
-        const peer = ports.includes(port) ? parseIp(peerAddress) : undefined
+        if (!ports.includes(port)) return false
+        const peer = parseIp(peerAddress)
         return peer !== undefined && isInSubnet(subnet, peer)
       }),
     async streamsAmong(open) {
@@ -82,7 +82,7 @@ export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConn
       const marked = await markedClients(
         hostKernel,
         getNamespaceName(proxyNetwork.id),
-        withoutPrefix(own),
+        withoutPrefix(address),
         streamMark,
       )
       return new Set(open.filter(({ peerAddress, peerPort }) => marked.has(`${peerAddress}:${peerPort}`)))

@@ -45,20 +45,20 @@ export function listDialledPorts(
   task: AssignedTask,
   endpoints: readonly LocalEndpoint[],
 ): readonly DialledPort[] {
-  const [proxied] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
-  const [published] = endpoints.find(({ networkId }) => networkId === gatewayNetworkId)?.addresses ?? []
-  return [
-    ...parseRoutes(task.serviceAnnotations.labels).map(({ port }) => ({
-      port: `tcp/${port}`,
-      address: proxied && withoutPrefix(proxied),
-      isRequired: true,
-    })),
-    ...(task.endpoint?.ports ?? []).flatMap(({ Protocol, TargetPort = 0 }) =>
-      Protocol === 'sctp'
-        ? []
-        : { port: `${Protocol === 'udp' ? 'udp' : 'tcp'}/${TargetPort}`, address: published },
-    ),
-  ]
+  const [proxyAddress] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
+  const [gatewayAddress] = endpoints.find(({ networkId }) => networkId === gatewayNetworkId)?.addresses ?? []
+
+  const dialled: DialledPort[] = []
+  for (const { port } of parseRoutes(task.serviceAnnotations.labels)) {
+    const address = proxyAddress && withoutPrefix(proxyAddress)
+    dialled.push({ port: `tcp/${port}`, address, isRequired: true })
+  }
+  for (const { Protocol, TargetPort = 0 } of task.endpoint?.ports ?? []) {
+    if (Protocol === 'sctp') continue
+    const protocol = Protocol === 'udp' ? 'udp' : 'tcp'
+    dialled.push({ port: `${protocol}/${TargetPort}`, address: gatewayAddress })
+  }
+  return dialled
 }
 
 /**
@@ -94,14 +94,16 @@ export function checkPorts(
       socket.address !== resolverAddress &&
       (isTcp(socket) || parsePortNumber(socket.port) < firstEphemeralPort),
   )
-  if (ports.length === 0) {
-    const isReady = servers.some((socket) => !isOnLoopback(socket) && (isLate || isTcp(socket)))
-    const local = isReady ? [] : servers.filter(isTcp)
-    return { isReady, isComplete: isReady, redirects: [], ...(local.length > 0 && { fault: onlyAt(local) }) }
+  if (ports.length === 0) return checkAnyPort(servers, isLate)
+
+  const closed: DialledPort[] = []
+  const redirects: Redirect[] = []
+  for (const port of ports) {
+    const needed = planRedirects(port, sockets)
+    if (needed === undefined) closed.push(port)
+    else redirects.push(...needed)
   }
-  const ways = ports.map((port) => wayTo(port, sockets))
-  const closed = ports.filter((_, at) => ways[at] === undefined)
-  const result = { isComplete: closed.length === 0, redirects: ways.flatMap((way) => way ?? []) }
+  const result = { isComplete: closed.length === 0, redirects }
   const required = closed.find(({ isRequired }) => isRequired)
   const [first] = closed
   if (required !== undefined)
@@ -111,14 +113,26 @@ export function checkPorts(
   return { ...result, isReady: false, fault: classifyPortFault(first, servers) }
 }
 
-/** Returns the redirect that a port needs, if any. Undefined if no connection can reach it. */
-function wayTo(
+/** Checks a container to which Skep sends no connections. It is ready if other containers can reach any port. */
+function checkAnyPort(servers: readonly ListeningSocket[], isLate: boolean): PortCheck {
+  const isReady = servers.some((socket) => !isOnLoopback(socket) && (isLate || isTcp(socket)))
+  const result = { isReady, isComplete: isReady, redirects: [] }
+  if (isReady) return result
+  const onLoopback = servers.filter(isTcp)
+  return onLoopback.length === 0 ? result : { ...result, fault: describeWrongAddress(onLoopback) }
+}
+
+/**
+ * Returns an empty list if the server listens on the dialled address, and one redirect if it listens on another IPv4
+ * address. Returns undefined if no connection can reach the port.
+ */
+function planRedirects(
   { port, address }: DialledPort,
   sockets: readonly ListeningSocket[],
 ): readonly Redirect[] | undefined {
   const open = sockets.filter((socket) => socket.port === port && !isOnLoopback(socket))
   if (address === undefined) return open.length > 0 ? [] : undefined
-  const bound = open.flatMap((socket) => (socket.isIpv6Only ? [] : socket.address))
+  const bound = open.filter((socket) => !socket.isIpv6Only).map((socket) => socket.address)
   if (bound.some((other) => other === address || isWildcard(other))) return []
   const to = bound.find((other) => !isIpv6(other))
   return to === undefined ? undefined : [{ port, from: address, to }]
@@ -126,7 +140,7 @@ function wayTo(
 
 function classifyPortFault({ port }: DialledPort, servers: readonly ListeningSocket[]): PortFault {
   const samePort = servers.filter((socket) => socket.port === port)
-  if (samePort.length > 0) return onlyAt(samePort)
+  if (samePort.length > 0) return describeWrongAddress(samePort)
   if (servers.length === 0) return { text: `does not listen on port ${portText(port)}` }
   const others = listText(
     servers.map((socket) => (isOnLoopback(socket) ? socketText(socket) : portText(socket.port))),
@@ -134,7 +148,7 @@ function classifyPortFault({ port }: DialledPort, servers: readonly ListeningSoc
   return { text: `listens on ${others}, not on ${portText(port)}`, listensElsewhere: true }
 }
 
-const onlyAt = (sockets: readonly ListeningSocket[]): PortFault => ({
+const describeWrongAddress = (sockets: readonly ListeningSocket[]): PortFault => ({
   text: `listens on ${listText(sockets.map(socketText))} only`,
   listensElsewhere: true,
 })

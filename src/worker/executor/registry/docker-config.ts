@@ -62,9 +62,9 @@ export class DockerConfigCredentials implements RegistryCredentials {
 
   #ask(helper: string, server: string): Promise<RegistryLogin | undefined> {
     const key = `${helper} ${server}`
-    const asked =
-      this.#asked.get(key) ??
-      askCredentialHelper(this.#env, helper, server).finally(() => this.#asked.delete(key))
+    const running = this.#asked.get(key)
+    if (running !== undefined) return running
+    const asked = askCredentialHelper(this.#env, helper, server).finally(() => this.#asked.delete(key))
     this.#asked.set(key, asked)
     return asked
   }
@@ -90,13 +90,15 @@ export function nodeCredentials(env: Env): RegistryCredentials {
 }
 
 function findLogin(auths: NonNullable<DockerConfig['auths']>, server: string): RegistryLogin | undefined {
-  // Also match by host, because old CLI versions wrote keys such as `https://registry.example.com/v1/`.
   const entries = Object.entries(auths)
-  const [, found] =
-    entries.find(([name]) => name === server) ?? entries.find(([name]) => parseHost(name) === server) ?? []
-  const { auth = '', identitytoken = '', registrytoken = '' } = found ?? {}
-  const [, username, password = ''] =
-    /^([^:]+):(.*)$/s.exec(Buffer.from(auth, 'base64').toString('utf8')) ?? []
+  let entry = entries.find(([name]) => name === server)
+  // Also match by host, because old CLI versions wrote keys such as `https://registry.example.com/v1/`.
+  entry ??= entries.find(([name]) => parseHost(name) === server)
+  if (entry === undefined) return undefined
+
+  const { auth = '', identitytoken = '', registrytoken = '' } = entry[1]
+  const decoded = Buffer.from(auth, 'base64').toString('utf8')
+  const [, username, password = ''] = /^([^:]+):(.*)$/s.exec(decoded) ?? []
   if (username === undefined && identitytoken === '' && registrytoken === '') return undefined
   return {
     ...(username !== undefined && { username, password }),

@@ -112,7 +112,7 @@ export class SocketMounts {
     const sockets = [engine.socketPath, ...this.#apiSockets]
     // Stack files often mount docker.sock even on Podman hosts. Redirect that path too if there is no socket there.
     if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
-    return this.#withRelays(engine, body, await leadingTo(sockets, sources))
+    return this.#mountRelays(engine, body, await findSocketSources(sockets, sources))
   }
 
   /**
@@ -129,11 +129,11 @@ export class SocketMounts {
     const engine = this.#engine
     if (engine === undefined) throw new SwarmError('Unavailable', 'the engine is not open yet')
     const sockets = [engine.socketPath, ...this.#apiSockets, dockerSocket]
-    const sources = await leadingTo(sockets, paths.binds)
+    const sources = await findSocketSources(sockets, paths.binds)
     const others = [...paths.binds.filter((path) => !sources.includes(path)), ...paths.volumes]
     const bypass = await findBypass(others, [...sockets, this.#dataRoot])
     if (bypass !== undefined) throw new SwarmError('PermissionDenied', formatBypass(`the mount of ${bypass}`))
-    return this.#withRelays(engine, body, sources, taskId)
+    return this.#mountRelays(engine, body, sources, taskId)
   }
 
   /** Deletes the discovery sockets of the tasks that `isGone` selects. The relays then close them. */
@@ -147,7 +147,7 @@ export class SocketMounts {
   }
 
   /** @param taskId given for a task that gets only the discovery API. */
-  async #withRelays<T extends WithHostConfig>(
+  async #mountRelays<T extends WithHostConfig>(
     engine: DockerEngine,
     body: T,
     sources: readonly string[],
@@ -206,11 +206,7 @@ export class SocketMounts {
   async #reconcile(path: string): Promise<void> {
     const source = userSource(path)
     const isLimited = isForDiscovery(path)
-    // A relay's socket copies the owner and mode of the socket that the user asked to mount. At boot, that one may not
-    // exist yet, so fall back to the socket file that the previous relay left behind.
-    const access = isLimited
-      ? { uid: 0, gid: 0, mode: 0o600 }
-      : ((await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 })
+    const access = await chooseAccess(path)
     if (!(await isListening(path))) {
       await mkdir(dirname(path), { recursive: true })
       // If a container started while the socket was missing, the engine has created a directory in its place.
@@ -223,8 +219,19 @@ export class SocketMounts {
     }
     const { uid, gid, mode } = await stat(path)
     if (uid !== access.uid || gid !== access.gid) await chownIfAllowed(path, access)
-    if (((mode ^ access.mode) & 0o7777) !== 0) await chmod(path, access.mode)
+    if ((mode & 0o7777) !== (access.mode & 0o7777)) await chmod(path, access.mode)
   }
+}
+
+/** Returns the owner and mode for a relay's socket. */
+async function chooseAccess(relay: string): Promise<Pick<Stats, 'uid' | 'gid' | 'mode'>> {
+  if (isForDiscovery(relay)) return { uid: 0, gid: 0, mode: 0o600 }
+  // Copy them from the socket that the user asked to mount.
+  const original = await statSocket(userSource(relay))
+  if (original !== undefined) return original
+  // At boot, that socket may not exist yet. Use the socket file that the previous relay left behind.
+  const previous = await statSocket(relay)
+  return previous ?? { uid: 0, gid: 0, mode: 0o660 }
 }
 
 const isForDiscovery = (relay: string) => relay.split('/').at(-3) === discoveryDirectory
@@ -232,12 +239,15 @@ const isForDiscovery = (relay: string) => relay.split('/').at(-3) === discoveryD
 const statIfPresent = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined)
 
 async function statSocket(path: string): Promise<Stats | undefined> {
-  const found = await statIfPresent(path)
-  return found?.isSocket() ? found : undefined
+  const stats = await statIfPresent(path)
+  return stats?.isSocket() ? stats : undefined
 }
 
 /** Returns the `sources` that refer to one of the `sockets`, directly or through symlinks. */
-async function leadingTo(sockets: readonly string[], sources: readonly string[]): Promise<readonly string[]> {
+async function findSocketSources(
+  sockets: readonly string[],
+  sources: readonly string[],
+): Promise<readonly string[]> {
   const known = await Promise.all(sockets.map(resolveLinks))
   const resolved = await Promise.all(sources.map(resolveLinks))
   return sources.filter((_, at) => known.includes(resolved[at] ?? ''))

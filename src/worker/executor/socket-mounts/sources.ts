@@ -31,7 +31,8 @@ export function relaySource(dataRoot: string, source: string, directory = mounts
 /** Recovers the path that the user mounted from a `relaySource` path. Returns other paths unchanged. */
 export function userSource(source: string): string {
   const [directory = '', name = '', file = ''] = source.split('/').slice(-3)
-  return relayDirectories.includes(directory) && file.endsWith(relaySocket) ? unescape(name) : source
+  const isRelay = relayDirectories.includes(directory) && file.endsWith(relaySocket)
+  return isRelay ? unescape(name) : source
 }
 
 /** A container's `HostConfig`, or a container as inspect and list show it. */
@@ -45,12 +46,15 @@ const bindSource = /^\/[^:]*(?=:)/
 
 /** Returns the host paths that a container or `HostConfig` bind-mounts. */
 export function listBindSources({ Binds, Mounts }: WithMounts): readonly string[] {
-  return [
-    ...(Binds ?? []).flatMap((bind) => bindSource.exec(bind)?.[0] ?? []),
-    ...(Mounts ?? []).flatMap(({ Type, Source }) =>
-      Type === 'bind' && Source?.startsWith('/') ? Source : [],
-    ),
-  ]
+  const sources: string[] = []
+  for (const bind of Binds ?? []) {
+    const match = bindSource.exec(bind)
+    if (match !== null) sources.push(match[0])
+  }
+  for (const { Type, Source } of Mounts ?? []) {
+    if (Type === 'bind' && Source?.startsWith('/')) sources.push(Source)
+  }
+  return sources
 }
 
 /** Whether a container or `HostConfig` mounts a relay socket, which proxies to skepd's API. */

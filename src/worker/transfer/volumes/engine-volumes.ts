@@ -41,19 +41,28 @@ export function toVolumeUsers(containers: readonly ContainerSummary[]): readonly
 }
 
 /** Cached, because `ContainerCache` returns the same objects for each task that asks. */
-const toVolumeUser = memoize((container: ContainerSummary): VolumeUser => ({
-  // A container that is linked to another one also has names such as `/web/db`.
-  name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
-  taskId: container.Labels?.['com.docker.swarm.task.id'],
-  nodeId: container.Labels?.['com.docker.swarm.node.id'],
-  isRunning: !stoppedStates.has(container.State ?? ''),
-  volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
-  writable: (container.Mounts ?? [])
-    .filter(({ RW }) => RW !== false)
-    .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
-}))
+const toVolumeUser = memoize((container: ContainerSummary): VolumeUser => {
+  const volumes: string[] = []
+  const writable: string[] = []
+  for (const { Name, Source, RW } of container.Mounts ?? []) {
+    if (Name !== undefined) volumes.push(Name)
+    if (RW === false) continue
+    if (Name) writable.push(Name)
+    if (Source) writable.push(Source)
+  }
+  // Each name starts with a slash. A container that is linked to another one also has names such as `/web/db`.
+  const names = container.Names?.map((name) => name.slice(1))
+  return {
+    name: names?.find((name) => !name.includes('/')) ?? container.Id,
+    taskId: container.Labels?.['com.docker.swarm.task.id'],
+    nodeId: container.Labels?.['com.docker.swarm.node.id'],
+    isRunning: !stoppedStates.has(container.State ?? ''),
+    volumes,
+    writable,
+  }
+})
 
-/** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
+/** Accesses the engine's volumes for data checks and volume moves. Methods throw the errors of `EngineApi`. */
 export class EngineVolumes {
   readonly #api: EngineApi
 
@@ -119,9 +128,8 @@ export class EngineVolumes {
     const { kind, containerRoot = { uid: 0, gid: 0 } } = this.#api.engine
     if (kind === 'simulated' || process.getuid?.() !== 0) return undefined
     const { SecurityOptions, DockerRootDir = '' } = await this.#api.read(infoShape, 'GET', '/info')
-    return existsSync(DockerRootDir) && SecurityOptions?.includes('name=rootless') !== true
-      ? containerRoot
-      : undefined
+    if (!existsSync(DockerRootDir) || SecurityOptions?.includes('name=rootless')) return undefined
+    return containerRoot
   }
 
   /** Describes how the engine maps container users to file owners: `none`, `rootless` or `userns-remap UID.GID`. */
@@ -130,8 +138,7 @@ export class EngineVolumes {
     const { SecurityOptions, DockerRootDir = '' } = await this.#api.read(infoShape, 'GET', '/info')
     if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
     // With userns-remap, Docker's data directory is named after the mapping, as in `/var/lib/docker/UID.GID`.
-    return SecurityOptions?.includes('name=userns') === true
-      ? `userns-remap ${basename(DockerRootDir)}`
-      : 'none'
+    if (SecurityOptions?.includes('name=userns') === true) return `userns-remap ${basename(DockerRootDir)}`
+    return 'none'
   }
 }

@@ -25,8 +25,12 @@ const release = { checkMs: 250, maxWaitMs: 30_000 }
 
 type Copy = ArgsOf<'send'>
 
-const stagingName = ({ moveId, name }: Copy) =>
-  name.startsWith('/') ? stagingPath(name, moveId.slice(0, 12)) : `skep-move-${moveId.slice(0, 12)}-${name}`
+/** Returns the name of a move's staging volume, or the path of its staging directory if a bind mount is moved. */
+function stagingName({ moveId, name }: Copy): string {
+  const shortId = moveId.slice(0, 12)
+  return name.startsWith('/') ? stagingPath(name, shortId) : `skep-move-${shortId}-${name}`
+}
+
 const getSetAsideName = ({ moveId, name }: Copy) => setAsideName(name, moveId)
 
 /**
@@ -49,13 +53,17 @@ export class NodeVolumes {
       output: await this.#send(name, signal),
     })),
     handle(volumeCalls.checkTarget, (args, context) =>
-      this.#alone(args, context, () => this.#checkTarget(args)),
+      this.#runExclusively(args, context, () => this.#checkTarget(args)),
     ),
     handle(volumeCalls.receive, (args, context) =>
-      this.#alone(args, context, (signal) => this.#receive(args, context.input, signal)),
+      this.#runExclusively(args, context, (signal) => this.#receive(args, context.input, signal)),
     ),
-    handle(volumeCalls.install, (args, context) => this.#alone(args, context, () => this.#install(args))),
-    handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
+    handle(volumeCalls.install, (args, context) =>
+      this.#runExclusively(args, context, () => this.#install(args)),
+    ),
+    handle(volumeCalls.cleanUp, (args, context) =>
+      this.#runExclusively(args, context, () => this.#cleanUp(args)),
+    ),
   ]
 
   constructor(env: Env, engine: HostEngine, containers: Pick<ContainerCache, 'list'>) {
@@ -70,15 +78,15 @@ export class NodeVolumes {
    * @param restore gets the name of the staging volume, and returns the path of the verified files in it.
    */
   fill(copy: Copy, signal: AbortSignal, restore: (staging: string, signal: AbortSignal) => Promise<string>) {
-    return this.#alone(copy, { signal }, async (until) => {
-      const { Name, Mountpoint } = await this.#staging(copy)
+    return this.#runExclusively(copy, { signal }, async (until) => {
+      const { Name, Mountpoint } = await this.#getStaging(copy)
       const ended = new AbortController()
       const restoring = withAnySignal([until, ended.signal], (any) =>
         this.#files.adopt(Mountpoint, () => restore(Name, any), copy.name.startsWith('/')),
       )
       const settled = Promise.allSettled([restoring])
       try {
-        // The sizes in a snapshot may be forged.
+        // Watch the free space during the restore, because the sizes that a snapshot states may be forged.
         while ((await inTime(this.#env, freeSpaceCheckMs, settled)) === undefined) {
           const { bytes, inodes } = this.#files.freeSpace(Mountpoint)
           if (bytes === 0 || inodes === 0)
@@ -132,8 +140,8 @@ export class NodeVolumes {
 
   /** Checks that a volume can be moved from this node. Its tasks are still running at this point. */
   async #checkSource(name: string, signal: AbortSignal) {
-    const { Mountpoint, Labels } = await this.#source(name)
-    await this.#mustBeUnused(name, { exceptByTasks: true })
+    const { Mountpoint, Labels } = await this.#getSource(name)
+    await this.#requireUnused(name, { exceptByTasks: true })
     const [size] = await this.#files.measure([Mountpoint], signal)
     if (size === undefined) {
       throw wrongState(`cannot read ${Mountpoint}: skepd must run as root, on the same host as the engine`)
@@ -149,12 +157,13 @@ export class NodeVolumes {
         `the files would get wrong owners (user mapping of the source: ${args.userMapping}; of the target: ${mapping})`,
       )
     }
-    if ((await this.#withFiles(args.name)) !== undefined && !args.replace) return { needsReplace: true }
-    await this.#mustBeUnused(args.name, { exceptByTasks: true })
+    if ((await this.#findNonEmpty(args.name)) !== undefined && !args.replace) return { needsReplace: true }
+    await this.#requireUnused(args.name, { exceptByTasks: true })
     const directory = args.isDryRun
       ? await this.#volumes.getDirectory(stagingName(args))
       : (await this.#volumes.ensure(stagingName(args), args.labels)).Mountpoint
-    const [{ bytes, inodes }, freeSpace] = [args.size, this.#files.freeSpace(directory)]
+    const { bytes, inodes } = args.size
+    const freeSpace = this.#files.freeSpace(directory)
     if (freeSpace.bytes < bytes)
       throw wrongState(
         `the move needs ${formatBytes(bytes)}, but the disk has room for ${formatBytes(freeSpace.bytes)}`,
@@ -167,25 +176,25 @@ export class NodeVolumes {
   }
 
   async #send(name: string, signal: AbortSignal): Promise<Readable> {
-    const { Mountpoint } = await this.#source(name)
-    await this.#mustBeUnused(name)
+    const { Mountpoint } = await this.#getSource(name)
+    await this.#requireUnused(name)
     return this.#files.pack(Mountpoint, signal)
   }
 
   async #receive(copy: Copy, archive: Readable, signal: AbortSignal): Promise<null> {
-    await this.#files.stage(archive, (await this.#staging(copy)).Mountpoint, signal)
+    await this.#files.stage(archive, (await this.#getStaging(copy)).Mountpoint, signal)
     return null
   }
 
   /** Installs the verified copy under the volume's name, and moves any existing files into another volume. */
   async #install(args: ArgsOf<'install'>): Promise<{ setAside?: string }> {
-    const staging = await this.#staging(args)
+    const staging = await this.#getStaging(args)
     const state = await this.#files.getState(staging.Mountpoint)
     const setAside = getSetAsideName(args)
     if (state === 'incomplete') throw wrongState(`volume ${staging.Name} has no verified copy`)
     if (state === 'verified') {
-      await this.#mustBeUnused(args.name)
-      const old = await this.#withFiles(args.name)
+      await this.#requireUnused(args.name)
+      const old = await this.#findNonEmpty(args.name)
       if (old !== undefined && !args.replace)
         throw wrongState(`volume ${args.name} got files during the copy`)
       if ((await this.#volumes.find(args.name)) === undefined)
@@ -211,15 +220,13 @@ export class NodeVolumes {
   /** Returns the volume to its state before `#install`, from any point at which that or this method was interrupted. */
   async #undoInstall(copy: Copy): Promise<void> {
     const { name } = copy
-    const [staging, setAside] = [
-      await this.#findPlain(stagingName(copy)),
-      await this.#findPlain(getSetAsideName(copy)),
-    ]
+    const staging = await this.#findPlain(stagingName(copy))
+    const setAside = await this.#findPlain(getSetAsideName(copy))
     const volume = await this.#findPlain(name)
     const isInstalled =
       staging !== undefined && (await this.#files.getState(staging.Mountpoint)) === 'installed'
     const isSetAside = setAside !== undefined && !(await this.#files.isEmpty(setAside.Mountpoint))
-    if (isInstalled || isSetAside) await this.#mustBeUnused(name)
+    if (isInstalled || isSetAside) await this.#requireUnused(name)
     if (isInstalled && volume !== undefined)
       await this.#files.uninstall(staging.Mountpoint, volume.Mountpoint)
     if (staging !== undefined) await this.#files.invalidate(staging.Mountpoint)
@@ -241,7 +248,7 @@ export class NodeVolumes {
       await this.#volumes.remove(name)
   }
 
-  async #source(name: string): Promise<EngineVolume> {
+  async #getSource(name: string): Promise<EngineVolume> {
     const volume = await (name.startsWith('/') ? this.#volumes.findDirectory(name) : this.#findPlain(name))
     if (volume === undefined)
       throw wrongState(
@@ -250,7 +257,7 @@ export class NodeVolumes {
     return volume
   }
 
-  async #staging(copy: Copy): Promise<EngineVolume> {
+  async #getStaging(copy: Copy): Promise<EngineVolume> {
     const volume = await this.#findPlain(stagingName(copy))
     if (volume === undefined) throw wrongState(`volume ${stagingName(copy)} was removed during the move`)
     return volume
@@ -265,18 +272,20 @@ export class NodeVolumes {
   }
 
   /** Returns the local volume that the move would overwrite, or undefined if it is missing or empty. */
-  async #withFiles(name: string): Promise<EngineVolume | undefined> {
+  async #findNonEmpty(name: string): Promise<EngineVolume | undefined> {
     const volume = await this.#findPlain(name)
-    return volume === undefined || (await this.#files.isEmpty(volume.Mountpoint)) ? undefined : volume
+    if (volume === undefined) return undefined
+    const isEmpty = await this.#files.isEmpty(volume.Mountpoint)
+    return isEmpty ? undefined : volume
   }
 
-  async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
-    const users = (await this.#volumes.users()).filter(
-      ({ isRunning, taskId, volumes, writable }) =>
-        isRunning &&
-        [...volumes, ...writable].some((used) => used === name || isBelow(used, name)) &&
-        !(taskId !== undefined && exceptByTasks),
-    )
+  async #requireUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
+    const containers = await this.#volumes.users()
+    const users = containers.filter(({ isRunning, taskId, volumes, writable }) => {
+      if (!isRunning) return false
+      if (exceptByTasks && taskId !== undefined) return false
+      return [...volumes, ...writable].some((used) => used === name || isBelow(used, name))
+    })
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
     // If only tasks use the volume, the error is temporary, because the agent is about to stop them. A standalone
@@ -289,7 +298,7 @@ export class NodeVolumes {
    * Runs `work` as the only RPC on a staging volume (the temporary copy made during a move). Any earlier RPC is aborted
    * first, because one from a leader that has since died could stay open.
    */
-  async #alone<T>(
+  async #runExclusively<T>(
     copy: Copy,
     { signal }: Pick<CallContext, 'signal'>,
     work: (signal: AbortSignal) => Promise<T>,

@@ -73,8 +73,8 @@ export const hostFiles: VolumeFiles = {
     const restored = join(staging, await restore())
     // A hostile node could have saved a link, which would lead a task to the host's files.
     const file = lstatSync(restored, { throwIfNoEntry: false })
-    if (file?.isDirectory() !== true && !(mayBeFile && file?.isFile() === true))
-      throw wrongState('the backup has no directory there: restore a single file to a path')
+    const isAllowed = file !== undefined && (file.isDirectory() || (mayBeFile && file.isFile()))
+    if (!isAllowed) throw wrongState('the backup has no directory there: restore a single file to a path')
     await renameDurably(restored, join(staging, copyName))
     await mkdirDurably(join(staging, verifiedMarker))
   },
