@@ -180,7 +180,7 @@ async function plan(context: RouteContext, request: StackRequest, makeDraft: Dra
     basis,
     changes: shown,
     effects,
-    listVolumeNotes: [
+    volumeNotes: [
       ...(draft.notesOn?.(shown) ?? []),
       ...listVolumeNotes(view, stack.services, stack.dataNodes ?? []),
       ...notes,

@@ -23,7 +23,7 @@ export function rollBackStack(name: string, latest: Deployment, target: Deployme
         basis: plan.basis,
         objects,
         effects: plan.effects,
-        notes: [...plan.listVolumeNotes, 'The data in volumes does not go back.'],
+        notes: [...plan.volumeNotes, 'The data in volumes does not go back.'],
         warnings: [
           ...(status === 'failed' ? [`Deployment ${deployment} failed the last time.`] : []),
           ...plan.warnings,

@@ -120,7 +120,7 @@ export async function applyStack(
   const response = await calls.plan()
   const plan = {
     ...response,
-    listVolumeNotes: [...newNotes(notes, response.changes), ...response.listVolumeNotes],
+    volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
     warnings: [...warnings, ...response.warnings],
   }
   if (options.dryRun && options.format === 'json') {

@@ -40,7 +40,7 @@ function changesOnlyDigest({ path, before, after }: SpecChange): boolean {
 
 /** Formats a plan: the changes of each object, then effects, notes and warnings. */
 export function planText(
-  { changes, effects, listVolumeNotes, warnings, unplaced }: DeployPlan,
+  { changes, effects, volumeNotes, warnings, unplaced }: DeployPlan,
   shipped?: ShippedPaths,
 ): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
@@ -50,7 +50,7 @@ export function planText(
   return [
     ...formatTable(changeRows(changes, shipped)),
     ...formatEffectLines(effects),
-    ...listVolumeNotes.map((note) => `* ${note}`),
+    ...volumeNotes.map((note) => `* ${note}`),
     ...warnings.map((text) => `! ${text}`),
     ...waiting,
   ].join('\n')

@@ -270,7 +270,7 @@ export const StackPlanSchema = responseStruct(
     basis: planBasis,
     changes: stackChanges,
     effects,
-    listVolumeNotes: list(
+    volumeNotes: list(
       text('A sentence about one volume.'),
       'How local volumes decide where the services run, unless the deployed services have the same note.',
     ),

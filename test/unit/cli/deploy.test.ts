@@ -290,7 +290,7 @@ test('after a lost response, the request is repeated once the swarm answers', as
     basis,
     deploymentId: 'shop.2',
     effects: [],
-    listVolumeNotes: [],
+    volumeNotes: [],
     warnings: [],
     changes: [{ kind: 'service', name: 'shop_web', action, changes: [], revision: 2 }],
     unplaced: [],
@@ -313,7 +313,7 @@ test('a plan has a line for each object and each change', () => {
   const text = planText({
     basis: '',
     effects: [],
-    listVolumeNotes: [],
+    volumeNotes: [],
     warnings: [],
     changes: [
       { kind: 'network', name: 'shop_back', action: 'keep', changes: [] },
@@ -360,7 +360,7 @@ test("a plan and a history show files and volumes by the user's own names and pa
   const plan: DeployPlan = {
     basis: '',
     effects: [],
-    listVolumeNotes: [],
+    volumeNotes: [],
     warnings: [],
     unplaced: [],
     changes: [

@@ -26,7 +26,7 @@ const shopPlan = {
   basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
   changes: shopChanges,
   effects: [],
-  listVolumeNotes: [],
+  volumeNotes: [],
   unplaced: [],
   warnings: [],
 }
