@@ -136,7 +136,7 @@ export const placeholdersOnly: Rule<string> = (text) =>
 /** For host names and volume names. The leader expands them again and again, for each task. */
 export const fewPlaceholders: Rule<string> = (text) => tooMany(text.split('{{').length - 1, 4, 'placeholders')
 
-export const jsonBytes = memoize((spec: object) => Buffer.byteLength(JSON.stringify(spec)))
+const jsonBytes = memoize((spec: object) => Buffer.byteLength(JSON.stringify(spec)))
 
 export const smallSpec: Rule<object> = (spec) =>
   jsonBytes(spec) <= most.specBytes
