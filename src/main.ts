@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { setFlagsFromString } from 'node:v8'
 import { loadConfig } from './daemon/config.js'
 import { cleanHost, runDaemon, validateEngine } from './daemon/daemon.js'
 import { isHostError } from './daemon/fatal-errors.js'
@@ -11,6 +12,10 @@ import { packageVersion } from './env/package-version.js'
 import { stackTrace } from './env/stack-trace.js'
 import { SwarmError } from './model/errors.js'
 import { OptionError, parseCommandLine, usage } from './daemon/options.js'
+
+// On a host with much memory, V8 lets the heap grow to four times its live size before it collects garbage. That
+// memory is better left to the containers. Node.js does not accept this flag in `NODE_OPTIONS`.
+setFlagsFromString('--heap-growing-percent=60')
 
 const daemonName = detectDaemonName(process.argv[1])
 /** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
