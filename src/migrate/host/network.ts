@@ -59,13 +59,13 @@ export async function probeBeforeSwitch(
   }
 }
 
-/** Returns the failed probes of this host's skepd. */
-export async function probeAfterSwitch({ skepd, settings }: HostContext): Promise<readonly string[]> {
+/** Describes the failed probes of this host's skepd. The coordinator adds the host's name. */
+export async function probeAfterSwitch({ skepd }: HostContext): Promise<readonly string[]> {
   const { nodes } = await skepd.get('/skep/v1/doctor', examinationShape)
   return nodes
     .flatMap(({ findings }) => findings)
     .filter(({ check, result }) => result === 'fail' && goalChecks.some(({ name }) => name === check))
-    .map((finding) => `On ${settings.hostname}, ${faultText(finding)}`)
+    .map(faultText)
 }
 
 /** Inspects a network. `namespace` is that of one of its containers on this host. */
