@@ -1,7 +1,7 @@
 // The steps of a release: `node packaging/release.mjs [--build] [--draft] TAG`. It first checks the tag and the changelog.
-// Without options, it then checks the results of the long tests, which only the maintainer's machine has.
+// Unless it only builds, it also checks that `.ci/release` has passed on this commit.
 //   --build  builds this architecture's packages into build/release
-//   --draft  creates a draft release on GitHub, with the packages of all architectures in that directory
+//   --draft  creates a draft release on GitHub, with the packages of all architectures in that directory, and the report
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,20 +18,27 @@ const { values, positionals } = parseArgs({
 if (positionals.length !== 1) refuse('name one tag, such as v1.0.0')
 const [tag] = positionals
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
+const reportPath = join('build/release-tests', git('rev-parse', 'HEAD').trim(), 'test-report.json')
 
 checkTag()
 const notes = releaseNotes()
-if (!values.build && !values.draft) run('npm', ['run', '--silent', 'soak', '--', '--check'])
+// The workflow builds while the tests run.
+if (values.draft || !values.build) checkReport()
 // The download of `skep` suits all architectures, so only one of them builds it.
 const formats = ['deb', 'rpm', 'tar', ...(arch === 'x64' ? ['cli'] : [])]
 if (values.build) run('npm', ['run', 'package', '--', '--require-signed', '--out', directory, ...formats])
 if (values.draft) createDraft()
 
 function checkTag() {
-  const git = (...args) => execFileSync('git', args, { encoding: 'utf8' })
   if (tag !== `v${version}`) refuse(`the tag is ${tag}, but package.json has the version ${version}`)
   if (git('tag', '--points-at', 'HEAD', '--list', tag) === '') refuse(`HEAD does not have the tag ${tag}`)
   if (git('status', '--porcelain') !== '') refuse('the working tree has uncommitted changes')
+}
+
+function checkReport() {
+  if (!existsSync(reportPath)) refuse('.ci/release has not run on this commit')
+  const { result } = JSON.parse(readFileSync(reportPath, 'utf8'))
+  if (result !== 'passed') refuse(`${reportPath} has the result "${result}"`)
 }
 
 /** Returns the text of the changelog's first section, which must be this version's. */
@@ -51,8 +58,12 @@ function createDraft() {
   if (missing.length > 0) refuse(`${directory} lacks ${missing.join(', ')}`)
   writeFileSync(join(directory, 'SHA256SUMS'), execFileSync('sha256sum', packages, { cwd: directory }))
   const flags = ['--draft', '--verify-tag', ...(version.includes('-') ? ['--prerelease'] : [])]
-  const files = [...packages, 'SHA256SUMS'].map((name) => join(directory, name))
+  const files = [...packages.map((name) => join(directory, name)), join(directory, 'SHA256SUMS'), reportPath]
   run('gh', ['release', 'create', tag, ...flags, '--title', `Skep ${version}`, '--notes', notes, ...files])
+}
+
+function git(...args) {
+  return execFileSync('git', args, { encoding: 'utf8' })
 }
 
 function run(program, args) {

@@ -1,7 +1,7 @@
 // Runs tests: `node scripts/test.mjs [OPTIONS] [PATH-PART...]`. First compiles what has changed, without checking types.
 // Without arguments, it runs the quick tier. A path part such as `unit/raft` picks files of any tier. The last line counts.
 //   --system         runs the system tests
-//   --soak           runs long tests, without a row in the ledger
+//   --soak           runs long tests, without the time limit of `npm run soak`
 //   --packaged-node  runs quick tests on the Node.js of the packages, as all other tests do
 //   --name PATTERN   runs only the tests whose names match
 //   --build-only     only compiles and downloads what the runner needs

@@ -3,11 +3,9 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { copySource } from '../../lib/hosts/copy-source.js'
-import { appendRow, ledgerPath, type Row } from '../../lib/soak/ledger.js'
+import type { Report } from '../../lib/release/steps.js'
 
-const longTest = 'e2e/backups/long.soak.test.ts'
-
-/** A temporary repository for a release of version 1.2.3. It has one long test, for backups. */
+/** A temporary repository for a release of version 1.2.3. */
 export class ReleaseClone {
   readonly directory = mkdtempSync(join(tmpdir(), 'skep-release-'))
   readonly #env = {
@@ -21,7 +19,7 @@ export class ReleaseClone {
     copySource(this.directory, [...paths, ':!*.test.ts'])
     symlinkSync(resolve('node_modules'), join(this.directory, 'node_modules'))
     this.sh(`git init --quiet; git config user.name Tester; git config user.email tester@example.org
-      echo node_modules >>.gitignore; mkdir -p build/bin test/e2e/backups; : >test/${longTest}
+      echo node_modules >>.gitignore; mkdir -p build/bin
       sed -i 's/^  "version": .*/  "version": "1.2.3",/' package.json
       printf '# Changelog\\n\\n## 1.2.3 (2027-01-08)\\n\\nNews.\\n\\n## 1.2.2 (2027-01-01)\\n\\nHistory.\\n' >CHANGELOG.md`)
     this.standIn('gh', `printf '%s\\n' "$@" >build/gh-arguments`)
@@ -42,10 +40,11 @@ export class ReleaseClone {
     this.sh('git add --all; git commit --quiet --allow-empty --message change; git tag --force v1.2.3')
   }
 
-  /** Records that the long test has just run on HEAD. */
-  record(result: Row['result']): void {
-    const commit = this.sh('git rev-parse --short=8 HEAD').trim()
-    appendRow({ file: longTest, commit, seed: 7, seconds: 60, result }, join(this.directory, ledgerPath))
+  /** Writes a report of `.ci/release` for HEAD, and returns its path. */
+  writeReport(result: Report['result']): string {
+    const directory = `build/release-tests/${this.sh('git rev-parse HEAD').trim()}`
+    this.sh(`mkdir -p ${directory}; echo '${JSON.stringify({ result })}' >${directory}/test-report.json`)
+    return `${directory}/test-report.json`
   }
 
   release(...args: string[]): { readonly code: number | null; readonly output: string } {

@@ -52,6 +52,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
     assert.equal(build.code, 0, build.output)
     assert.match(build.output, /matches its signed release/)
     clone.sh(`cd build/release; touch ${ofOtherRunner.join(' ')} skep_1.2.2_amd64.deb`)
+    const report = clone.writeReport('passed')
     const draft = clone.release('--draft', 'v1.2.3')
     assert.equal(draft.code, 0, draft.output)
 
@@ -63,6 +64,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
       '--notes',
       'News.',
       ...[...packages, 'SHA256SUMS'].map((name) => `build/release/${name}`),
+      report,
     ])
     assert.equal(
       clone.sh('cd build/release; sha256sum --check SHA256SUMS'),

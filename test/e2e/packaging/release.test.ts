@@ -9,7 +9,7 @@ test('actionlint and shellcheck accept the workflows and their scripts', { skip:
   const shellcheck = condaProgram('shellcheck', '0.11')
   const checks = [
     [condaProgram('actionlint', '1.7'), ['-shellcheck', shellcheck]],
-    [shellcheck, ['.ci/run', '.ci/install']],
+    [shellcheck, ['.ci/run', '.ci/install', '.ci/release']],
   ] as const
   for (const [program, args] of checks) {
     const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8' })
@@ -21,11 +21,11 @@ test('actionlint and shellcheck accept the workflows and their scripts', { skip:
 suite('the release script', () => {
   let clone: ReleaseClone
   before(() => {
-    clone = new ReleaseClone(['.gitignore', 'package*.json', '*.mjs', 'test/lib/*.ts'])
+    clone = new ReleaseClone(['.gitignore', 'package*.json', '*.mjs'])
     clone.commit()
     clone.sh('git branch ready')
   })
-  beforeEach(() => clone.sh('git reset --hard ready; git tag --force v1.2.3; rm -rf build/soak'))
+  beforeEach(() => clone.sh('git reset --hard ready; git tag --force v1.2.3; rm -rf build/release-tests'))
   after(() => clone?.remove())
 
   function assertRefuses(reason: RegExp, tag = 'v1.2.3'): void {
@@ -33,7 +33,7 @@ suite('the release script', () => {
     assert.match(output, reason)
     assert.equal(code, 1)
     assert.doesNotMatch(output, /build\.mjs/)
-    assert.equal(clone.sh('ls build'), 'bin\n')
+    assert.equal(clone.sh('ls build --ignore release-tests'), 'bin\n')
   }
 
   test('refuses a tag of another version or commit, and uncommitted changes', () => {
@@ -50,43 +50,23 @@ suite('the release script', () => {
     assertRefuses(/the first section of CHANGELOG\.md must be "1\.2\.3 \(YYYY-MM-DD\)"/)
   })
 
-  /** Commits a change, and returns what the script says of the long tests. */
-  function checkAfter(script: string): string {
-    clone.sh(script)
+  test('needs a report that has passed on this very commit', () => {
+    clone.writeReport('passed')
+    assert.deepEqual(clone.release('v1.2.3'), { code: 0, output: '' })
     clone.commit()
-    const { code, output } = clone.release('v1.2.3')
-    assert.equal(code, output.startsWith('All ') ? 0 : 1, output)
-    return output
-  }
-  const change = (directory: string) => `mkdir -p ${directory}; echo "export {}" >${directory}/new.ts`
-
-  test('refuses a long test that has not run, has failed, or has run on another branch', () => {
-    assert.match(checkAfter(':'), /long\.soak\.test\.ts has not run yet$/m)
-    clone.record('failed')
-    assert.match(checkAfter(':'), /long\.soak\.test\.ts failed with seed 7$/m)
-    clone.record('passed')
-    assert.match(checkAfter('git reset --hard ready'), /not an ancestor of HEAD$/m)
-  })
-
-  test('asks only for the long tests of the areas that have changed', () => {
-    clone.record('passed')
-    const newVersion = `sed -i '3s/"version": ".*"/"version": "1.2.3"/' package-lock.json`
-    assert.match(checkAfter(`${change('src/raft')}; ${newVersion}`), /^All 1 long tests have passed/)
-    assert.match(
-      checkAfter(change('src/features/backups')),
-      /ran before src\/features\/backups\/new\.ts changed$/m,
-    )
-    clone.record('passed')
-    assert.match(
-      checkAfter('sed -i s/sha512-A/sha512-B/ package-lock.json'),
-      /before package-lock\.json changed$/m,
-    )
+    assertRefuses(/\.ci\/release has not run on this commit/)
+    assert.equal(clone.release('v1.2.3').code, 1)
+    for (const result of ['failed', 'unfinished'] as const) {
+      clone.writeReport(result)
+      assertRefuses(new RegExp(`has the result "${result}"`))
+    }
   })
 
   test('creates no draft without the packages of all architectures', () => {
+    clone.writeReport('passed')
     const { code, output } = clone.release('--draft', 'v1.2.3')
     assert.match(output, /lacks skep_1\.2\.3_amd64\.deb, .*arm64\.tar\.gz, skep$/m)
     assert.equal(code, 1)
-    assert.equal(clone.sh('ls build'), 'bin\n')
+    assert.equal(clone.sh('ls build --ignore release-tests'), 'bin\n')
   })
 })
