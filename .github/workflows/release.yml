@@ -8,8 +8,27 @@ permissions:
   contents: read
 
 jobs:
-  gate:
-    uses: ./.github/workflows/tests.yml
+  tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: buildpack-deps:bookworm
+      # The tests start engines, which need privileges, cgroups, and a /tmp that is not an overlay.
+      options: --privileged --cgroupns host --volume /tmp --volume /lib/modules:/lib/modules:ro
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/test-tools
+      - run: .ci/release
+        # This leaves time to upload the logs.
+        timeout-minutes: 165
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: release-tests
+          path: build/release-tests
+          overwrite: true
 
   build:
     strategy:
@@ -20,17 +39,17 @@ jobs:
     # The packages need a C library that is at least as new as that of the build system.
     container: buildpack-deps:bookworm
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: '24'
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends dpkg-dev rpm
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm ci
       - run: node packaging/release.mjs --build "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: ${{ matrix.runner }}
+          name: packages-${{ matrix.runner }}
           path: build/release
           if-no-files-found: error
 
@@ -63,7 +82,7 @@ jobs:
       SKEP_TEST_IMAGES: shipped
       SKEP_TEST_REQUIRE: all
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - uses: ./.github/actions/test-tools
@@ -73,23 +92,28 @@ jobs:
       - run: node scripts/test.mjs --soak e2e/${{ matrix.test }}.soak
 
   draft:
-    needs: [gate, build, shipped-images]
+    needs: [tests, build, shipped-images]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: '24'
       - run: npm ci --ignore-scripts
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
+          pattern: packages-*
           path: build/release
           merge-multiple: true
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: release-tests
+          path: build/release-tests
       - run: node packaging/release.mjs --draft "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}
