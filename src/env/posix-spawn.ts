@@ -67,8 +67,8 @@ export async function runProcess(
   const closeStreams = () => {
     for (const stream of [stdin, stdout, stderr]) stream.destroy()
   }
-  // This timer also keeps the event loop alive, which a signal's listener does not.
-  const timer = setTimeout(() => {
+  // The timer repeats to keep the event loop alive until the exit, which a signal's listener does not.
+  const timer = setInterval(() => {
     // The kernel does not reuse the PID before `reapExited` has seen the exit.
     if (running.has(pid)) process.kill(pid, 'SIGKILL')
     closeStreams()
@@ -79,7 +79,7 @@ export async function runProcess(
     const [output, errors] = await outputs
     return { code: exit.code, stdout: output, stderr: errors }
   } finally {
-    clearTimeout(timer)
+    clearInterval(timer)
     closeStreams()
   }
 }

@@ -6,7 +6,9 @@ const options = { env: {}, input: '', timeoutMs: 20 }
 const skip = process.platform !== 'linux'
 
 test('a process that runs too long is killed', { skip }, async () => {
-  assert.deepEqual(await runProcess('/bin/sleep', ['sleep', '20'], options), { signal: 'SIGKILL' })
+  // Each round races the exit against the end of the event loop.
+  for (let round = 0; round < 20; round++)
+    assert.deepEqual(await runProcess('/bin/sleep', ['sleep', '20'], options), { signal: 'SIGKILL' })
 })
 
 test('an argument with a null byte is refused', { skip }, async () => {
