@@ -1,6 +1,7 @@
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { errorText } from '../../../model/errors.js'
+import { tryOr } from '../../../env/expected-errors.js'
 import { runProcess } from '../../../env/posix-spawn.js'
 
 /** Runs external programs, such as `nft`. Tests substitute a fake. */
@@ -67,8 +68,14 @@ async function execute(command: string, args: readonly string[], input: string):
 }
 
 function findExecutable(command: string, PATH: string): string | undefined {
-  const candidates = command.includes('/') ? [command] : PATH.split(':').map((dir) => join(dir, command))
-  return candidates.find((path) => existsSync(path))
+  if (command.includes('/')) return existsSync(command) ? command : undefined
+  const candidates = PATH.split(':').map((dir) => join(dir, command))
+  return candidates.find(isExecutable)
+}
+
+function isExecutable(path: string): boolean {
+  const file = tryOr(undefined, () => statSync(path, { throwIfNoEntry: false }))
+  return file !== undefined && file.isFile() && (file.mode & 0o111) !== 0
 }
 
 /** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */

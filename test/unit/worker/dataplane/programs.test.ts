@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync, readdirSync, readFileSync } from 'node:fs'
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -50,6 +50,20 @@ test('only a program that cannot start is missing', async () => {
 test('a program gets the C locale and the system directories in its PATH', async () => {
   const output = await new HostCommandRunner().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
+})
+
+test('a directory or a plain file in PATH does not hide a program', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-programs-'))
+  const { PATH } = process.env
+  t.after(() => {
+    process.env['PATH'] = PATH
+    rmSync(directory, { recursive: true })
+  })
+  mkdirSync(join(directory, 'true'))
+  writeFileSync(join(directory, 'false'), '')
+  process.env['PATH'] = `${directory}:${PATH}`
+  await new HostCommandRunner().run('true', [])
+  await assert.rejects(new HostCommandRunner().run('false', []), { exitCode: 1 })
 })
 
 test('at most eight programs run at once', async () => {
