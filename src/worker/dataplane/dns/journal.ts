@@ -1,4 +1,4 @@
-import { constants } from 'node:fs'
+import { constants, existsSync } from 'node:fs'
 import { appendFile, rm } from 'node:fs/promises'
 import Type, { type TSchema } from 'typebox'
 import type { Env } from '../../../env/env.js'
@@ -83,7 +83,7 @@ export class DnsJournal {
     const changes = this.#unwritten.splice(0)
     this.#appended += changes.length
     try {
-      if (this.#appended <= maxAppendedChanges) {
+      if (this.#appended <= maxAppendedChanges && existsSync(this.#path)) {
         // Without O_CREAT, so that a deleted file does not come back without its first line.
         await appendFile(this.#path, changes.map(toLine).join(''), { flag: O_WRONLY | O_APPEND })
       } else {

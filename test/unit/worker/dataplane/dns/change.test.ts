@@ -95,6 +95,15 @@ test(
   },
 )
 
+test('a change brings back a deleted file', { skip: process.platform !== 'linux' }, async (t) => {
+  const { path, file } = newFile(t)
+  const [fewer, more] = [hostWith([1], 2), hostWith([1, 2], 2)]
+  await file.save(fewer)
+  rmSync(path)
+  await file.save(more, diffDns(fewer, more))
+  assert.equal(file.read().sandboxes.length, 2)
+})
+
 test(
   'a file that cannot be written fails no container, and a stop repairs it',
   { skip: process.platform !== 'linux' },
