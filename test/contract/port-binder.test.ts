@@ -34,16 +34,16 @@ test('a port moves to other addresses while a starting program still has its soc
   const binder = new PortBinder({ env, proxy: { update: async () => [] } })
   const claim = { protocol: 'tcp', port: 8080, isHostMode: false, to: { host: '', port: 0 } } as const
   const others = openSockets()
-  await binder.hold([{ ...claim, at: [] }])
+  await binder.reserve([{ ...claim, at: [] }])
   const sockets = openSockets().filter((fd) => !others.includes(fd))
   const program = spawn('sleep', ['600'], { stdio: ['ignore', 'ignore', 'ignore', ...sockets] })
   let isDone = false
-  const held = binder.hold([{ ...claim, at: ['127.0.0.1'] }]).finally(() => (isDone = true))
+  const reserved = binder.reserve([{ ...claim, at: ['127.0.0.1'] }]).finally(() => (isDone = true))
   await eventually('the first attempt', () => isDone || env.nextDueMs() !== undefined)
   program.kill()
   await once(program, 'exit')
   await env.advanceAsync(100)
-  const addresses = [...(await held).values()]
+  const addresses = [...(await reserved).values()]
   binder.close()
   assert.deepEqual(addresses, [['127.0.0.1']])
 })

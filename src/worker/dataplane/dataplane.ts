@@ -48,10 +48,10 @@ import {
   haveMoved,
   listMeshAddresses,
   listStalledProxies,
-  type HeldPorts,
+  type ReservedPorts,
   type PublishedPort,
 } from './plan/published.js'
-import { HeldRecordSchema, PortBinder } from './ports/binder.js'
+import { ReservedRecordSchema, PortBinder } from './ports/binder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
 import { KeptPorts } from './ports/kept-ports.js'
@@ -104,7 +104,7 @@ const LocalStateSchema = Type.Object({
 interface Reservation {
   readonly gateway: Gateway | undefined
   readonly ports: readonly PublishedPort[]
-  readonly held: Promise<HeldPorts>
+  readonly reserved: Promise<ReservedPorts>
 }
 
 /** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
@@ -206,7 +206,7 @@ export class KernelDataPath implements DataPath {
     this.#ports = new PortBinder({
       env,
       proxy: this.#proxy,
-      file: new BootFile(env, join(stateDir, 'ports.json'), HeldRecordSchema),
+      file: new BootFile(env, join(stateDir, 'ports.json'), ReservedRecordSchema),
       kept: new KeptPorts({
         env,
         listeners: () => hostListeners(kernel),
@@ -825,10 +825,16 @@ export class KernelDataPath implements DataPath {
     if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], listPortsToReserve(input)))
       await this.#parts.apply([gatewayNetworkId])
     const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
-    const held = await reservation.held
+    const reserved = await reservation.reserved
     if (input?.tables !== undefined) await this.#ports.keepRefused()
     if (this.#isUnused) return undefined
-    const host = planHost({ ...reservation, tables, underlay, held, idleTimeouts: this.#facts.idleTimeouts })
+    const host = planHost({
+      ...reservation,
+      tables,
+      underlay,
+      reserved,
+      idleTimeouts: this.#facts.idleTimeouts,
+    })
     return { ...this.#tunnel.plan(host), isIncomplete }
   }
 
@@ -839,7 +845,7 @@ export class KernelDataPath implements DataPath {
     const mustRetry = this.#hasSharedFailure || this.#ports.conditions.length > 0
     if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
       return last
-    const reservation = { gateway, ports, held: this.#ports.hold(ports, isComplete) }
+    const reservation = { gateway, ports, reserved: this.#ports.reserve(ports, isComplete) }
     this.#reservation = isComplete ? reservation : undefined
     return reservation
   }

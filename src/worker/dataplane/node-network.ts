@@ -102,7 +102,7 @@ export class NodeNetwork {
   /** Returns the programs and containers of this host that have one of the ports. @throws if `ss` fails. */
   async findTakenPorts(wanted: readonly WantedPort[]): Promise<readonly TakenPort[]> {
     // skepd itself holds the ports of containers in overlay networks.
-    const held = (this.dataPath?.endpoints() ?? [])
+    const containerPorts = (this.dataPath?.endpoints() ?? [])
       .flatMap(({ hostPorts = [] }) => hostPorts)
       .map(({ protocol, hostPort: port, hostAddr: address = '*' }) => ({
         protocol,
@@ -112,7 +112,7 @@ export class NodeNetwork {
         isContainer: true,
       }))
     const listeners = (await mayListenOn(hostKernel, wanted)) ? await hostListeners(hostKernel) : []
-    return listListenersInTheWay(wanted, [...listeners, ...held], networkInterfaces())
+    return listListenersInTheWay(wanted, [...listeners, ...containerPorts], networkInterfaces())
   }
 
   /** Applies the network state that the managers sent. Resolves when it is in effect. */

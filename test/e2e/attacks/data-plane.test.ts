@@ -138,7 +138,7 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
   const binder = new CallProcess<PortBinderCalls>(here, helper('network/port-binder-process'))
   t.after(() => endProcess(binder.pid, 'SIGKILL'))
   const claim = { port: 8080, at: [], isHostMode: true, to: { host: '127.0.0.1', port: 7 } }
-  await binder.call('hold', [
+  await binder.call('reserve', [
     { ...claim, protocol: 'tcp' },
     { ...claim, protocol: 'udp' },
   ])

@@ -8,7 +8,7 @@ import { serveCalls } from '../hosts/call-process.js'
 
 const binder = new PortBinder({ env: systemEnv(silentLog), proxy: { update: async () => [] } })
 
-const calls = { hold: (claims: readonly HostPortClaim[]) => binder.hold(claims) }
+const calls = { reserve: (claims: readonly HostPortClaim[]) => binder.reserve(claims) }
 
 export type PortBinderCalls = typeof calls
 

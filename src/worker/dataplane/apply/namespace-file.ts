@@ -39,14 +39,14 @@ export class NamespaceFile {
         await (await open(path, 'wx')).close()
         // Bind-mount the namespace from our open descriptor. `--no-canonicalize` stops `mount` from resolving the /proc
         // symlink, which points to no real path once the namespace has lost its name.
-        const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
-        await this.#runner.run('mount', ['--no-canonicalize', '--bind', held, path])
+        const openFile = `/proc/${process.pid}/fd/${this.#handle.fd}`
+        await this.#runner.run('mount', ['--no-canonicalize', '--bind', openFile, path])
       }
     }
-    const isHeld = this.#handle !== undefined
+    const wasOpen = this.#handle !== undefined
     this.#handle ??= await open(path)
     if (!missing) return 'found'
-    return isHeld ? 'restored' : 'created'
+    return wasOpen ? 'restored' : 'created'
   }
 
   /** Deletes the namespace's file. The kernel frees the namespace once no process or socket uses it. */

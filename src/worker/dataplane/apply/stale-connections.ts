@@ -48,13 +48,13 @@ export class StaleConnections {
       this.#owners = use.owners
     }
     const dirty = [...this.#dirty]
-    const isUnheld = use === undefined || this.#isSwept ? undefined : matchUnused(use)
-    if (dirty.length === 0 && isUnheld === undefined) return
+    const isUnused = use === undefined || this.#isSwept ? undefined : matchUnused(use)
+    if (dirty.length === 0 && isUnused === undefined) return
     const isDirty = isOneOf(dirty)
     await resetConnections(
       this.#kernel,
       this.#name,
-      (connection) => isDirty(connection) || isUnheld?.(connection) === true,
+      (connection) => isDirty(connection) || isUnused?.(connection) === true,
     )
     for (const address of dirty) this.#dirty.delete(address)
     this.#isSwept ||= use !== undefined
@@ -63,9 +63,9 @@ export class StaleConnections {
 
 function matchUnused({ subnets, owners }: AddressUse): AddressTest {
   const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
-  const isHeld = isOneOf(owners.keys())
+  const hasOwner = isOneOf(owners.keys())
   return (text) => {
-    const address = isHeld(text) ? undefined : parseIp(text)
+    const address = hasOwner(text) ? undefined : parseIp(text)
     return address !== undefined && pools.some((pool) => isInSubnet(pool, address))
   }
 }

@@ -43,8 +43,10 @@ export interface AddressUse {
 }
 
 /** Returns entries for `AddressUse.owners`. */
-export const heldBy = (owner: string, addresses: readonly string[]): readonly (readonly [string, string])[] =>
-  addresses.map((address) => [address, owner])
+export const buildOwnerEntries = (
+  owner: string,
+  addresses: readonly string[],
+): readonly (readonly [string, string])[] => addresses.map((address) => [address, owner])
 
 export interface DesiredEntries {
   /** Values by key, such as `net.ipv4.ip_forward` → `1`. The key of a per-device setting contains the device's name. */

@@ -1,7 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { splitSubnet, isIpv6 } from '../addresses.js'
 import { withPrefixLength, type Gateway, type GatewaySubnet } from '../gateway.js'
-import { emptyNamespace, heldBy, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
+import {
+  emptyNamespace,
+  buildOwnerEntries,
+  type DesiredIptablesRule,
+  type DesiredNamespace,
+} from './desired.js'
 import { getFamily } from './families.js'
 import { buildHostFirewall, tunnelFirewall } from './firewall.js'
 import { buildLoopbackRules } from './loopback.js'
@@ -9,7 +14,7 @@ import { routeTo } from './mesh-nodes.js'
 import { listRouters, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
 import { buildPublishedRules, publishedUdp } from './published-rules.js'
-import { claimKey, type HeldPorts, type PublishedPort } from './published.js'
+import { claimKey, type ReservedPorts, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkMac } from './uplink.js'
 import { buildVxlanSenderRules } from './vxlan-senders.js'
@@ -18,7 +23,7 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idle
   /** Undefined until the engine has a gateway network. */
   readonly gateway: Gateway | undefined
   readonly ports: readonly PublishedPort[]
-  readonly held: HeldPorts
+  readonly reserved: ReservedPorts
 }
 
 /**
@@ -30,7 +35,7 @@ export function planHost({
   underlay,
   gateway,
   ports,
-  held,
+  reserved,
   idleTimeouts,
 }: HostInput): DesiredNamespace {
   const betweenNodes = [
@@ -41,7 +46,7 @@ export function planHost({
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
   const translated = hostViewOf(ports, gateway)
-  const owners = new Map(subnets.flatMap(({ router }) => heldBy(device, [router])))
+  const owners = new Map(subnets.flatMap(({ router }) => buildOwnerEntries(device, [router])))
   // The host's entries are still right for a new container that has the same address and the same ports.
   for (const port of ports.filter(({ isHostMode }) => isHostMode))
     for (const target of port.targets)
@@ -64,11 +69,11 @@ export function planHost({
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), owners },
     nftables: [
-      portRules(translated, held, gateway, idleTimeouts),
+      portRules(translated, reserved, gateway, idleTimeouts),
       translationRules(gateway),
       ...betweenNodes,
     ].join(''),
-    udpDestinations: publishedUdp(translated, held),
+    udpDestinations: publishedUdp(translated, reserved),
     iptables: [
       ...tunnelRules,
       ...subnets.flatMap(({ subnet }) => forwardRules(isIpv6(subnet) ? 6 : 4, device)),

@@ -21,7 +21,7 @@ import { memoize } from '../../../env/memoize.js'
 import { computeMtu, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { buildVxlanReceiverRules } from './vxlan-senders.js'
-import { heldBy, type DesiredEntries, type DesiredNamespace } from './desired.js'
+import { buildOwnerEntries, type DesiredEntries, type DesiredNamespace } from './desired.js'
 import type { UserRules } from './user-rules.js'
 
 /** The input for the plans of the host's namespace and of the gateway namespace. */
@@ -146,9 +146,9 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     addressUse: {
       subnets: [...subnets.map(({ subnet }) => subnet), taskSubnet, ...(ipv6 ? [taskSubnet6] : [])],
       owners: new Map([
-        ...subnets.flatMap(({ gateway, router }) => heldBy(uplinkDevice, [gateway, router])),
-        ...gatewayEndpoints.flatMap(({ device, addresses }) => heldBy(device, addresses)),
-        ...remote.flatMap(({ id, addresses }) => heldBy(id, addresses)),
+        ...subnets.flatMap(({ gateway, router }) => buildOwnerEntries(uplinkDevice, [gateway, router])),
+        ...gatewayEndpoints.flatMap(({ device, addresses }) => buildOwnerEntries(device, addresses)),
+        ...remote.flatMap(({ id, addresses }) => buildOwnerEntries(id, addresses)),
       ]),
     },
     nftables: [

@@ -14,7 +14,7 @@ import { buildOverlayRules } from './overlay-rules.js'
 import { buildProxyNetworkRules } from './proxy-network.js'
 import { chooseDestination, chooseSource, hasIpv6, computeMtu, usesTunnel } from './underlay.js'
 import { overlayDevice, buildVxlanReceiverRules } from './vxlan-senders.js'
-import { heldBy, type DesiredNamespace } from './desired.js'
+import { buildOwnerEntries, type DesiredNamespace } from './desired.js'
 
 /** The bridge that holds the network's gateway addresses and the services' virtual IPs. */
 const gatewayDevice = 'gw0'
@@ -76,9 +76,11 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     addressUse: {
       subnets: network.subnets.map(({ subnet }) => subnet).filter(usable),
       owners: new Map([
-        ...heldBy(gatewayDevice, gateways),
-        ...remote.flatMap(({ endpoint }) => heldBy(endpoint.id, endpoint.addresses.filter(usable))),
-        ...local.flatMap(({ device, address }) => heldBy(device, [address])),
+        ...buildOwnerEntries(gatewayDevice, gateways),
+        ...remote.flatMap(({ endpoint }) =>
+          buildOwnerEntries(endpoint.id, endpoint.addresses.filter(usable)),
+        ),
+        ...local.flatMap(({ device, address }) => buildOwnerEntries(device, [address])),
       ]),
     },
     ...(input.broadcast === true && { broadcast: hasListeners ? buildBroadcastRules(input.local) : '' }),

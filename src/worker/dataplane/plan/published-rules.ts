@@ -7,24 +7,24 @@ import { groupBy } from '../../../env/group-by.js'
 import { halfClosedTimeout, idleTimeout } from './idle-timeout.js'
 import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
-import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
+import { claimKey, type ReservedAddresses, type ReservedPorts, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import type { UdpDestination } from './desired.js'
 
 /**
  * Returns the host's rules for published ports, as two verdict maps and their chains. `sk_published` DNATs
  * connections to their targets. `sk_refused` rejects connections to ports that have no container behind them.
- * @param held the host ports that skepd has reserved. Other ports get no rules.
+ * @param reserved the host ports that skepd has reserved. Other ports get no rules.
  * @param hasTimeouts whether the kernel supports `ct timeout` objects.
  */
 export function buildPublishedRules(
   ports: readonly PublishedPort[],
-  held: HeldPorts,
+  reserved: ReservedPorts,
   gateway: Gateway,
   hasTimeouts: boolean,
 ): string {
   const rules = ports.flatMap((port) => {
-    const addresses = held.get(claimKey(port))
+    const addresses = reserved.get(claimKey(port))
     return addresses === undefined ? [] : rulesOf(port, addresses, gateway, hasTimeouts)
   })
   const chains = [...groupBy(rules, ({ name }) => name).values()].flatMap(([first, ...others]) =>
@@ -42,10 +42,10 @@ export function buildPublishedRules(
 }
 
 const rulesOf = memoize(
-  (port: PublishedPort, held: HeldAddresses, gateway: Gateway, hasTimeouts: boolean) => ({
+  (port: PublishedPort, reserved: ReservedAddresses, gateway: Gateway, hasTimeouts: boolean) => ({
     name: `${port.protocol}-${port.port}`,
-    translate: translations(port, held, gateway, hasTimeouts),
-    refuse: refusals(port, held),
+    translate: translations(port, reserved, gateway, hasTimeouts),
+    refuse: refusals(port, reserved),
     timeouts: families.flatMap(({ ip }) => chooseTimeout(port, ip, hasTimeouts)?.object ?? []),
   }),
 )
@@ -73,22 +73,22 @@ const chainsOf = memoize((first: PortRules, ...others: readonly PortRules[]) => 
  * Returns an nftables expression that matches packets sent to the host addresses on which a port is reserved. Returns
  * undefined if none of those addresses belongs to the given IP family.
  */
-function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
-  if (held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
-  const addresses = held.filter(is)
+function reaches({ ip, nfproto, is }: Family, reserved: ReservedAddresses): string | undefined {
+  if (reserved.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
+  const addresses = reserved.filter(is)
   return addresses.length === 0 ? undefined : `${ip} daddr { ${addresses.join(', ')} }`
 }
 
 function translations(
   port: PublishedPort,
-  held: HeldAddresses,
+  reserved: ReservedAddresses,
   gateway: Gateway,
   hasTimeouts: boolean,
 ): readonly string[] {
   const { protocol, at, limits = [], targetPort, targets } = port
   const drops = [at, ...limits].flatMap((list) => onlyThrough(list, gateway))
   return families.flatMap((family) => {
-    const condition = reaches(family, held)
+    const condition = reaches(family, reserved)
     if (condition === undefined) return []
     const address = targets.find(family.is)
     const timeout = chooseTimeout(port, family.ip, hasTimeouts)
@@ -120,21 +120,24 @@ function onlyThrough(publishAddrs: readonly string[], { device }: Gateway): read
  * Returns rules that reject connections to a published port that has no containers behind it. Without these rules,
  * clients would connect to the placeholder socket that skepd opens to reserve the port.
  */
-function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
+function refusals({ protocol, targets }: PublishedPort, reserved: ReservedAddresses): readonly string[] {
   return families.flatMap((family) => {
-    const condition = reaches(family, held)
+    const condition = reaches(family, reserved)
     if (condition === undefined || targets.length > 0) return []
     return [`${condition} meta l4proto ${protocol} reject${protocol === 'tcp' ? ' with tcp reset' : ''}`]
   })
 }
 
 /** Returns the published UDP ports for which `buildPublishedRules` generates DNAT rules. */
-export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): readonly UdpDestination[] {
+export function publishedUdp(
+  ports: readonly PublishedPort[],
+  reserved: ReservedPorts,
+): readonly UdpDestination[] {
   return ports
     .filter(({ protocol }) => protocol === 'udp')
     .flatMap((published) => {
       const { port, targets } = published
-      const addresses = held.get(claimKey(published)) ?? []
+      const addresses = reserved.get(claimKey(published)) ?? []
       return families
         .filter(({ is }) => targets.some(is))
         .flatMap(({ nfproto: family, is }) =>

@@ -49,13 +49,13 @@ export interface PublishedPort extends HostPortClaim {
 }
 
 /** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other programs from using it. */
-export type HeldAddresses = readonly string[]
+export type ReservedAddresses = readonly string[]
 
 /**
  * The host ports that Skep has reserved, by `claimKey`. If Skep wants a port but it is not in this map, another program
  * is using it.
  */
-export type HeldPorts = ReadonlyMap<string, HeldAddresses>
+export type ReservedPorts = ReadonlyMap<string, ReservedAddresses>
 
 /** The members that identify a claim. */
 export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at' | 'limits'>

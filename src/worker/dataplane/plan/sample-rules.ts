@@ -41,7 +41,7 @@ export function buildSampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTime
   }
   const ports = listPortsToReserve(mesh)
   return [
-    planHost({ ...mesh, ports, held: new Map(ports.map((port) => [claimKey(port), ['0.0.0.0', '::']])) }),
+    planHost({ ...mesh, ports, reserved: new Map(ports.map((port) => [claimKey(port), ['0.0.0.0', '::']])) }),
     planMesh(mesh),
     planOverlay({ ...host, ...swarm, ...table, local: [localEndpoint(network.id, addresses(11))] }),
   ].map(({ nftables }) => nftables)

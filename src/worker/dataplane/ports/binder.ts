@@ -12,8 +12,8 @@ import type { BootFile } from '../boot-file.js'
 import {
   claimKey,
   type ClaimedPort,
-  type HeldAddresses,
-  type HeldPorts,
+  type ReservedAddresses,
+  type ReservedPorts,
   type HostPortClaim,
 } from '../plan/published.js'
 import { includesAddress, isSingleIpv4, localAddresses, type Interfaces } from './local-addresses.js'
@@ -24,17 +24,17 @@ import { bindProblem, isOwnAddress, reserve, takenProblem } from './sockets.js'
 
 export interface PortBinderOptions {
   readonly env: Env
-  /** Holds the ports on the host's IPv6 addresses. */
+  /** Reserves the ports on the host's IPv6 addresses. */
   readonly proxy: Pick<Ipv6Proxy, 'update'>
-  /** Tells the next skepd which addresses this one held, by `claimKey`. */
-  readonly file?: Pick<BootFile<HeldRecord>, 'read' | 'write' | 'remove'>
+  /** Tells the next skepd which addresses this one had reserved, by `claimKey`. */
+  readonly file?: Pick<BootFile<ReservedRecord>, 'read' | 'write' | 'remove'>
   readonly kept?: KeptPorts
   /** Lists the host's network interfaces. Tests replace it. */
   readonly interfaces?: () => Interfaces
 }
 
-export const HeldRecordSchema = Type.Record(Type.String(), Type.Array(Type.String()))
-type HeldRecord = Readonly<Record<string, HeldAddresses>>
+export const ReservedRecordSchema = Type.Record(Type.String(), Type.Array(Type.String()))
+type ReservedRecord = Readonly<Record<string, ReservedAddresses>>
 
 /** A host port and the sockets that reserve it. */
 interface PortReservation {
@@ -42,9 +42,9 @@ interface PortReservation {
   /** The sockets by bound IPv4 address, which may be the wildcard. */
   readonly sockets: Map<string, { close(): void }>
   /** The addresses of both families on which the port is reserved. */
-  held: HeldAddresses
+  reserved: ReservedAddresses
   /** The IPv4 addresses that another program bound while skepd restarted. They stay published. */
-  takenByOthers: HeldAddresses
+  takenByOthers: ReservedAddresses
   /** The error for each address on which the port could not be reserved. */
   readonly problems: Map<string, string>
 }
@@ -65,7 +65,7 @@ export class PortBinder {
   readonly #file: PortBinderOptions['file']
   readonly #kept: KeptPorts | undefined
   /** The content of `#file`. Undefined until it has been read. */
-  #saved: HeldRecord | undefined
+  #saved: ReservedRecord | undefined
   readonly #interfaces: () => Interfaces
   readonly #reservations = new Map<string, PortReservation>()
   readonly #calls = new SerialQueue()
@@ -85,20 +85,20 @@ export class PortBinder {
    * @param isComplete false if claims may be missing, as just after a restart. The IPv6 proxy then stays as it is.
    * @returns the addresses on which each port is reserved.
    */
-  hold(claims: readonly HostPortClaim[], isComplete = true): Promise<HeldPorts> {
+  reserve(claims: readonly HostPortClaim[], isComplete = true): Promise<ReservedPorts> {
     // Serializes calls, because concurrent ones would collide with each other's sockets.
-    return this.#calls.run(() => this.#holdAll(claims, isComplete))
+    return this.#calls.run(() => this.#reserveAll(claims, isComplete))
   }
 
   /** Returns why a claimed port could not be reserved. Undefined if it is reserved on at least one address. */
   problem(claim: ClaimedPort): string | undefined {
     const reservation = this.#reservations.get(claimKey(claim))
-    return reservation === undefined || reservation.held.length > 0
+    return reservation === undefined || reservation.reserved.length > 0
       ? undefined
       : [...reservation.problems.values()][0]
   }
 
-  async #holdAll(claims: readonly HostPortClaim[], isComplete: boolean): Promise<HeldPorts> {
+  async #reserveAll(claims: readonly HostPortClaim[], isComplete: boolean): Promise<ReservedPorts> {
     const desired = new Map(claims.map((claim) => [claimKey(claim), claim]))
     const saved = (this.#saved ??= (await this.#file?.read()) ?? {})
     this.#releasedUntilMs.clear()
@@ -116,14 +116,14 @@ export class PortBinder {
       const reservation: PortReservation = this.#reservations.get(key) ?? {
         claim,
         sockets: new Map(),
-        held: [],
+        reserved: [],
         takenByOthers: [],
         problems: new Map(),
       }
       this.#reservations.set(key, reservation)
       reservation.claim = claim
       reservation.problems.clear()
-      if (claim.protocol !== 'sctp') await this.#holdIpv4(reservation, interfaces)
+      if (claim.protocol !== 'sctp') await this.#reserveIpv4(reservation, interfaces)
       // Otherwise any user of the host could take over a port's clients.
       const { problems } = reservation
       reservation.takenByOthers = (saved[key] ?? []).filter((address) =>
@@ -131,8 +131,8 @@ export class PortBinder {
       )
       if (reservation.takenByOthers.length > 0) problems.clear()
     }
-    const proxied = isComplete ? await this.#holdIpv6(interfaces) : undefined
-    const held = new Map<string, HeldAddresses>()
+    const proxied = isComplete ? await this.#reserveIpv6(interfaces) : undefined
+    const reserved = new Map<string, ReservedAddresses>()
     for (const [key, reservation] of this.#reservations) {
       const addresses =
         reservation.claim.protocol === 'sctp'
@@ -143,15 +143,15 @@ export class PortBinder {
               ...(proxied?.get(reservation) ?? []).map(({ address }) => address),
             ]
       // Keep the same array while nothing changes, because the port's rules are cached by its identity.
-      if (!isDeepStrictEqual(addresses, reservation.held)) reservation.held = addresses
-      if (addresses.length > 0) held.set(key, reservation.held)
+      if (!isDeepStrictEqual(addresses, reservation.reserved)) reservation.reserved = addresses
+      if (addresses.length > 0) reserved.set(key, reservation.reserved)
     }
-    if (isComplete) await this.#save(Object.fromEntries(held))
-    return held
+    if (isComplete) await this.#save(Object.fromEntries(reserved))
+    return reserved
   }
 
   /**
-   * Records the ports that the last `hold` found in use by host programs (see `KeptPorts`). Call it only if that call
+   * Records the ports that the last `reserve` found in use by host programs (see `KeptPorts`). Call it only if that call
    * had all ports of the routing mesh. Never rejects, because the other ports must work on a full disk too.
    */
   async keepRefused(): Promise<void> {
@@ -163,15 +163,15 @@ export class PortBinder {
     })
   }
 
-  async #save(held: HeldRecord): Promise<void> {
-    if (isDeepStrictEqual(held, this.#saved)) return
-    this.#saved = held
-    await (Object.keys(held).length === 0 ? this.#file?.remove() : this.#file?.write(held))
+  async #save(reserved: ReservedRecord): Promise<void> {
+    if (isDeepStrictEqual(reserved, this.#saved)) return
+    this.#saved = reserved
+    await (Object.keys(reserved).length === 0 ? this.#file?.remove() : this.#file?.write(reserved))
   }
 
   /** One entry for each port that could not be reserved on some or all of this node's addresses. */
   get conditions(): readonly NodeCondition[] {
-    return [...this.#reservations.values()].flatMap(({ claim, held, takenByOthers, problems }) => {
+    return [...this.#reservations.values()].flatMap(({ claim, reserved, takenByOthers, problems }) => {
       const port = formatPort(claim)
       if (takenByOthers.length > 0)
         return {
@@ -181,9 +181,9 @@ export class PortBinder {
         }
       if (problems.size === 0) return []
       const addresses = [...problems.keys()]
-      const where = held.length === 0 ? 'on this node' : `at ${addresses.join(', ')}`
+      const where = reserved.length === 0 ? 'on this node' : `at ${addresses.join(', ')}`
       // A program on a loopback address, such as a DNS stub, takes no clients from other hosts.
-      const isFault = held.length === 0 || !addresses.every((address) => isOnLoopback({ address }))
+      const isFault = reserved.length === 0 || !addresses.every((address) => isOnLoopback({ address }))
       return {
         port,
         isFault,
@@ -199,7 +199,7 @@ export class PortBinder {
     this.#reservations.clear()
   }
 
-  async #holdIpv4(reservation: PortReservation, interfaces: () => Interfaces): Promise<void> {
+  async #reserveIpv4(reservation: PortReservation, interfaces: () => Interfaces): Promise<void> {
     const { claim, sockets, problems } = reservation
     if (claim.at.length === 0 && sockets.has(any4)) return
     if (claim.at.length === 0 && sockets.size === 0 && (await this.#open(reservation, any4)) === undefined)
@@ -223,7 +223,7 @@ export class PortBinder {
   }
 
   /** Gives the proxy its sockets, and returns those that it has opened. */
-  async #holdIpv6(interfaces: () => Interfaces) {
+  async #reserveIpv6(interfaces: () => Interfaces) {
     const reservations = [...this.#reservations.values()]
     const all = reservations.length === 0 ? [] : localAddresses(interfaces(), []).filter(isIpv6)
     const sockets = reservations.flatMap((reservation) => {
@@ -290,7 +290,7 @@ function isClaimed(claim: HostPortClaim, address: string, interfaces: () => Inte
  * Returns the addresses on which to publish an SCTP port. Node.js has no SCTP sockets, so the port cannot be reserved,
  * and conflicts go undetected.
  */
-function sctpAddresses(reservation: PortReservation, interfaces: () => Interfaces): HeldAddresses {
+function sctpAddresses(reservation: PortReservation, interfaces: () => Interfaces): ReservedAddresses {
   const { at, isIpv4Only } = reservation.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
     if (at.length > 0) return listAddresses(reservation.claim, interfaces)

@@ -223,10 +223,10 @@ const gateway: LocalEndpoint = {
 const http = { protocol: 'tcp', hostPort: 8080, containerPort: 80 } as const
 
 /** Reserves every port without a socket. */
-const holdAll = (t: TestContext) =>
+const reserveAll = (t: TestContext) =>
   t.mock.method(
     PortBinder.prototype,
-    'hold',
+    'reserve',
     async (claims: readonly HostPortClaim[]) =>
       new Map(claims.map((claim) => [claimKey(claim), ['0.0.0.0']])),
   )
@@ -276,7 +276,7 @@ for (const serving of [true, false])
 
 /** A host with a published service. `start` attaches more of its tasks, and then lets them serve. */
 async function aPublishingHost(t: TestContext) {
-  const hold = holdAll(t)
+  const reserve = reserveAll(t)
   const host = await aHost(t, { broadcast: true })
   const { dataPath } = host
   const api = service('api', ['10.0.1.100'], { ports: [{ TargetPort: 80, PublishedPort: 8080 }] })
@@ -314,29 +314,29 @@ async function aPublishingHost(t: TestContext) {
   await dataPath.openGateway(gatewaySettings())
   await dataPath.openNetwork(network)
   await start(1)
-  hold.mock.resetCalls()
-  return { ...host, hold, start }
+  reserve.mock.resetCalls()
+  return { ...host, reserve, start }
 }
 
 for (const count of [1, 30]) {
   test(`${count} more published tasks cost 2 batches of netlink requests, 4 programs and no reservation`, async (t) => {
-    const { kernel, hold, start } = await aPublishingHost(t)
+    const { kernel, reserve, start } = await aPublishingHost(t)
     const change = t.mock.method(kernel, 'change')
     kernel.take()
     await start(count)
     const batches = change.mock.calls.filter(({ arguments: [, operations] }) => operations.length > 0)
     const runner = kernel.take(/^[\w-]+ /)
-    assert.deepEqual([batches.length, runner.length, hold.mock.callCount()], [2, 4, 0], runner.join('\n'))
+    assert.deepEqual([batches.length, runner.length, reserve.mock.callCount()], [2, 4, 0], runner.join('\n'))
   })
 }
 
 test("ports are reserved again after the host's addresses are read, and while one is taken", async (t) => {
-  const { dataPath, hold, start } = await aPublishingHost(t)
+  const { dataPath, reserve, start } = await aPublishingHost(t)
   await dataPath.reconcile()
-  assert.equal(hold.mock.callCount(), 1)
+  assert.equal(reserve.mock.callCount(), 1)
   t.mock.getter(PortBinder.prototype, 'conditions', () => [{ text: 'taken', isFault: true }])
   await start(1)
-  assert.ok(hold.mock.callCount() > 1)
+  assert.ok(reserve.mock.callCount() > 1)
 })
 
 test("a gateway endpoint belongs to the gateway namespace, and a network's changed properties are saved", async (t) => {
@@ -352,7 +352,7 @@ test("a gateway endpoint belongs to the gateway namespace, and a network's chang
 
 test('a container is refused if another container or program has its host port', async (t) => {
   const { dataPath } = await aHost(t)
-  holdAll(t)
+  reserveAll(t)
   await dataPath.openGateway(gatewaySettings())
   t.mock.method(PortBinder.prototype, 'problem', ({ port }: HostPortClaim) =>
     port === 22 ? 'sshd has it' : undefined,

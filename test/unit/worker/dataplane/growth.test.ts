@@ -5,7 +5,7 @@ import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
-import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
+import { claimKey, type ReservedPorts } from '../../../../src/worker/dataplane/plan/published.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { silentLog } from '../../../../src/env/log.js'
 import type {
@@ -111,9 +111,9 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
       idleTimeouts,
     }
     const ports = listPortsToReserve(input)
-    const held: HeldPorts = new Map(ports.map((port) => [claimKey(port), everywhere]))
+    const reserved: ReservedPorts = new Map(ports.map((port) => [claimKey(port), everywhere]))
     // Omits the iptables rules, because the fake programs below do not support iptables.
-    const { iptables: _, ...host } = planHost({ ...input, ports, held })
+    const { iptables: _, ...host } = planHost({ ...input, ports, reserved })
     return [planMesh(input), host]
   }
   const kernel = new ScriptedKernel()

@@ -16,7 +16,7 @@ import {
   claimKey,
   isPort,
   listMeshAddresses,
-  type HeldAddresses,
+  type ReservedAddresses,
 } from '../../../../src/worker/dataplane/plan/published.js'
 import { buildSampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/network/gateway.js'
@@ -84,10 +84,12 @@ const everywhere = ['0.0.0.0', '::']
 /** Returns the plan of the gateway namespace. */
 const planOf = (swarm: Swarm = {}) => viewOf(planMesh(inputOf(swarm)))
 
-function hostOf(swarm: Swarm = {}, held: HeldAddresses = everywhere) {
+function hostOf(swarm: Swarm = {}, reserved: ReservedAddresses = everywhere) {
   const input = inputOf(swarm)
   const ports = listPortsToReserve(input)
-  return viewOf(planHost({ ...input, ports, held: new Map(ports.map((port) => [claimKey(port), held])) }))
+  return viewOf(
+    planHost({ ...input, ports, reserved: new Map(ports.map((port) => [claimKey(port), reserved])) }),
+  )
 }
 
 function viewOf(plan: DesiredNamespace) {
@@ -284,8 +286,8 @@ test('an idle timeout also applies to connections that enter at other nodes', ()
 })
 
 test('a port without containers refuses the clients of each reserved address', () => {
-  const refusals = (swarm: Swarm, held: HeldAddresses) => {
-    const { rules } = hostOf(swarm, held)
+  const refusals = (swarm: Swarm, reserved: ReservedAddresses) => {
+    const { rules } = hostOf(swarm, reserved)
     return rules('sk_no-tcp-8080') ?? rules('sk_no-udp-53')
   }
   assert.equal(refusals({}, everywhere), undefined)
@@ -300,8 +302,8 @@ test('a port without containers refuses the clients of each reserved address', (
 })
 
 test('the plan lists the UDP destinations that it translates', () => {
-  const destinations = (swarm: Swarm, held: HeldAddresses) =>
-    hostOf({ ports: udp, ...swarm }, held).udpDestinations
+  const destinations = (swarm: Swarm, reserved: ReservedAddresses) =>
+    hostOf({ ports: udp, ...swarm }, reserved).udpDestinations
   assert.deepEqual(destinations({ gateway: ipv4Gateway }, everywhere), [{ family: 'ipv4', port: 53 }])
   assert.deepEqual(destinations({}, ['10.0.0.1', '::', 'fd00::1']), [
     { family: 'ipv4', address: '10.0.0.1', port: 53 },

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
-import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
+import { claimKey, type ReservedPorts } from '../../../../src/worker/dataplane/plan/published.js'
 import { allEntries, type DesiredRule } from '../../../../src/worker/dataplane/plan/desired.js'
 import { localAddresses } from '../../../../src/worker/dataplane/ports/local-addresses.js'
 import type {
@@ -103,12 +103,12 @@ function inputOf({
   }
 }
 
-const allHeld = (input: MeshInput): HeldPorts =>
+const allHeld = (input: MeshInput): ReservedPorts =>
   new Map(listPortsToReserve(input).map((port) => [claimKey(port), ['0.0.0.0']]))
 
 /** Returns the nftables rules of the host, followed by those of the gateway namespace. */
-const rulesOf = (input: MeshInput, held: HeldPorts) =>
-  planHost({ ...input, ports: listPortsToReserve(input), held }).nftables + planMesh(input).nftables
+const rulesOf = (input: MeshInput, reserved: ReservedPorts) =>
+  planHost({ ...input, ports: listPortsToReserve(input), reserved }).nftables + planMesh(input).nftables
 
 /** Evaluates routing rules for a mark as the kernel would. Returns the chosen table and the number of rules compared. */
 function follow(
@@ -203,7 +203,7 @@ test('a port that another program uses is not published', () => {
   const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)] })
   assert.match(rulesOf(input, allHeld(input)), /tcp \. 8080 : goto/)
   assert.doesNotMatch(
-    planHost({ ...input, ports: listPortsToReserve(input), held: new Map() }).nftables,
+    planHost({ ...input, ports: listPortsToReserve(input), reserved: new Map() }).nftables,
     /8080/,
   )
   const [port] = listPortsToReserve(input)
@@ -243,8 +243,8 @@ test('a service cannot inject rules', () => {
   assert.ok(port)
   assert.deepEqual([port.protocol, port.port, others], ['tcp', 8080, []])
   // As in skepd, only real addresses of the host can be reserved.
-  const held = new Map([[claimKey(port), localAddresses({ lo: [] }, port.at)]])
-  assert.doesNotMatch(rulesOf(input, held), /8081|70000|65536|eth0|10\.0\.0\.0/)
+  const reserved = new Map([[claimKey(port), localAddresses({ lo: [] }, port.at)]])
+  assert.doesNotMatch(rulesOf(input, reserved), /8081|70000|65536|eth0|10\.0\.0\.0/)
 })
 
 test('a kernel without per-connection timeouts gets no timeout rules', () => {
@@ -276,7 +276,7 @@ test('containers reach the outside before managers have sent tables', () => {
 
 test('a host without a gateway network gets only the rules between nodes', () => {
   const input = inputOf({ nodes: [node(1)], tasks: [] })
-  const plan = planHost({ ...input, gateway: undefined, ports: [], held: new Map() })
+  const plan = planHost({ ...input, gateway: undefined, ports: [], reserved: new Map() })
   assert.deepEqual([plan.sysctls, plan.addresses, plan.routes], [{}, [], []])
   assert.match(plan.nftables, /chain sk_filter-/)
   assert.match(JSON.stringify(plan.iptables), /skwg/)
@@ -287,7 +287,7 @@ test("with IPv6, the host forwards it, and a container's link gets only the IPv6
   const cluster = inputOf({ nodes: [node(1)], tasks: [], gatewayEndpoints: [endpoint] })
   const input = { ...cluster, gateway: dualStackGateway }
   assert.equal(
-    planHost({ ...input, ports: [], held: new Map() }).sysctls['net.ipv6.conf.all.forwarding'],
+    planHost({ ...input, ports: [], reserved: new Map() }).sysctls['net.ipv6.conf.all.forwarding'],
     '1',
   )
   const { addresses, neighbours } = allEntries(planMesh(input))

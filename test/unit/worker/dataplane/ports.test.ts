@@ -50,18 +50,18 @@ function aBinder(t: TestContext, ...addresses: string[]) {
     proxied.splice(0, Infinity, ...sockets.map(({ address, to }) => `${address} ${to.host}`))
     return sockets.map(({ address }) => taken.get(address) ?? '')
   }
-  const saved: { held?: Readonly<Record<string, readonly string[]>> | undefined } = {}
+  const saved: { reserved?: Readonly<Record<string, readonly string[]>> | undefined } = {}
   const binder = new PortBinder({
     env,
     file: {
-      read: async () => saved.held,
-      write: async (held) => void (saved.held = held),
-      remove: async () => (saved.held = undefined),
+      read: async () => saved.reserved,
+      write: async (reserved) => void (saved.reserved = reserved),
+      remove: async () => (saved.reserved = undefined),
     },
     proxy: { update },
     interfaces: () => ({ down: undefined, eth0: addresses.map(info) }),
   })
-  const hold = async (...claims: HostPortClaim[]) => Object.fromEntries(await binder.hold(claims))
+  const reserve = async (...claims: HostPortClaim[]) => Object.fromEntries(await binder.reserve(claims))
   return {
     env,
     taken,
@@ -69,7 +69,7 @@ function aBinder(t: TestContext, ...addresses: string[]) {
     proxied,
     addresses,
     binder,
-    hold,
+    reserve,
     bound: () => [...bound.values()],
     restoreClose: () => close.mock.restore(),
   }
@@ -86,46 +86,46 @@ const http: HostPortClaim = {
 }
 
 test('a port is reserved only at the addresses that all of its lists have', async (t) => {
-  const { hold, proxied } = aBinder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
-  const heldAt = async (at: string[], ...limits: string[][]) =>
-    Object.values(await hold({ ...http, at, limits })).join()
-  assert.equal(await heldAt(['eth0'], ['10.0.0.0/8']), '10.0.0.1')
+  const { reserve, proxied } = aBinder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
+  const reservedAt = async (at: string[], ...limits: string[][]) =>
+    Object.values(await reserve({ ...http, at, limits })).join()
+  assert.equal(await reservedAt(['eth0'], ['10.0.0.0/8']), '10.0.0.1')
   assert.deepEqual(proxied, [])
-  assert.equal(await heldAt(['0.0.0.0'], ['127.0.0.2', 'fd00::1']), '127.0.0.2')
-  assert.equal(await heldAt(['::', '192.0.2.1'], ['eth0'], ['fd00::/64']), 'fd00::1')
-  assert.equal(await heldAt(['10.0.0.1'], ['192.0.2.1']), '')
+  assert.equal(await reservedAt(['0.0.0.0'], ['127.0.0.2', 'fd00::1']), '127.0.0.2')
+  assert.equal(await reservedAt(['::', '192.0.2.1'], ['eth0'], ['fd00::/64']), 'fd00::1')
+  assert.equal(await reservedAt(['10.0.0.1'], ['192.0.2.1']), '')
 })
 
 test('one socket reserves a port on all IPv4 addresses, until it is released', async (t) => {
-  const { binder, hold, bound, proxied } = aBinder(t, '10.0.0.1')
-  const first = await hold(http)
+  const { binder, reserve, bound, proxied } = aBinder(t, '10.0.0.1')
+  const first = await reserve(http)
   assert.deepEqual(first, { 'tcp/80': ['0.0.0.0'] })
-  assert.equal((await hold(http))['tcp/80'], first['tcp/80'], 'rules are cached by identity')
+  assert.equal((await reserve(http))['tcp/80'], first['tcp/80'], 'rules are cached by identity')
   assert.deepEqual(
     [bound(), proxied, warningsOf(binder), binder.problem(http)],
     [['0.0.0.0 80'], [], [], undefined],
   )
-  await hold({ ...http, port: 81 })
+  await reserve({ ...http, port: 81 })
   assert.deepEqual([bound(), binder.problem(http)], [['0.0.0.0 81'], undefined])
   binder.close()
   assert.deepEqual(bound(), [])
 })
 
 test('the proxy holds the IPv6 addresses, follows the port’s container, and stays while claims may be missing', async (t) => {
-  const { taken, binder, hold, proxied } = aBinder(t, '10.0.0.1', '::1')
-  assert.deepEqual([await hold(http), [...proxied]], [{ 'tcp/80': ['0.0.0.0', '::'] }, [':: 172.18.0.2']])
-  await hold({ ...http, to: { host: '172.18.0.9', port: 80 } })
-  await binder.hold([], false)
+  const { taken, binder, reserve, proxied } = aBinder(t, '10.0.0.1', '::1')
+  assert.deepEqual([await reserve(http), [...proxied]], [{ 'tcp/80': ['0.0.0.0', '::'] }, [':: 172.18.0.2']])
+  await reserve({ ...http, to: { host: '172.18.0.9', port: 80 } })
+  await binder.reserve([], false)
   assert.deepEqual(proxied, [':: 172.18.0.9'])
   taken.set('::', 'another program has it')
-  assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
+  assert.deepEqual(await reserve(http), { 'tcp/80': ['0.0.0.0'] })
   assert.deepEqual(warningsOf(binder), ['Port 80/tcp is not published at ::: another program has it.'])
 })
 
 test('a port that another program has on one address is reserved on the others, and retried', async (t) => {
-  const { taken, addresses, binder, hold, bound } = aBinder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
+  const { taken, addresses, binder, reserve, bound } = aBinder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
   for (const address of ['0.0.0.0', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
-  assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
+  assert.deepEqual(await reserve(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
   assert.deepEqual(warningsOf(binder), ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
   assert.deepEqual(
     binder.conditions.map(({ port, isFault }) => [port, isFault]),
@@ -134,79 +134,79 @@ test('a port that another program has on one address is reserved on the others, 
   assert.equal(binder.problem(http), undefined)
   taken.clear()
   addresses.shift()
-  assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
+  assert.deepEqual(await reserve(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
   assert.deepEqual([bound(), warningsOf(binder)], [['10.0.0.3 80', '10.0.0.2 80'], []])
 })
 
 test('a program that binds a published port while skepd restarts does not get its clients', async (t) => {
-  const { taken, saved, binder, hold } = aBinder(t, '10.0.0.1')
-  saved.held = { 'tcp/80': ['0.0.0.0'] }
+  const { taken, saved, binder, reserve } = aBinder(t, '10.0.0.1')
+  saved.reserved = { 'tcp/80': ['0.0.0.0'] }
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EADDRINUSE')
-  await binder.hold([], false)
-  for (let round = 0; round < 2; round++) assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
+  await binder.reserve([], false)
+  for (let round = 0; round < 2; round++) assert.deepEqual(await reserve(http), { 'tcp/80': ['0.0.0.0'] })
   assert.match(warningsOf(binder).join(), /^Another program listens on the published port 80\/tcp/)
-  await hold()
-  assert.deepEqual([saved.held, await hold(http)], [undefined, {}])
+  await reserve()
+  assert.deepEqual([saved.reserved, await reserve(http)], [undefined, {}])
   taken.clear()
-  assert.deepEqual([await hold(http), warningsOf(binder)], [saved.held, []])
+  assert.deepEqual([await reserve(http), warningsOf(binder)], [saved.reserved, []])
 })
 
 test('a port that cannot be reserved anywhere is reported until it can', async (t) => {
-  const { taken, binder, hold } = aBinder(t, '10.0.0.1')
+  const { taken, binder, reserve } = aBinder(t, '10.0.0.1')
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EACCES')
-  assert.deepEqual(await hold(http), {})
+  assert.deepEqual(await reserve(http), {})
   assert.deepEqual(
     [binder.problem(http), warningsOf(binder)],
     ['listen EACCES', ['Port 80/tcp is not published on this node: listen EACCES.']],
   )
   taken.clear()
-  assert.deepEqual([await hold(http), warningsOf(binder)], [{ 'tcp/80': ['0.0.0.0'] }, []])
+  assert.deepEqual([await reserve(http), warningsOf(binder)], [{ 'tcp/80': ['0.0.0.0'] }, []])
 })
 
 test("a claim binds only its own addresses, and a container's address need not be listed", async (t) => {
-  const { addresses, hold, bound } = aBinder(t, '10.0.0.1', '192.168.0.1')
+  const { addresses, reserve, bound } = aBinder(t, '10.0.0.1', '192.168.0.1')
   const claims = [
     { ...http, at: ['10.0.0.0/8'] },
     { ...http, at: ['172.17.0.1'], isHostMode: true },
   ]
-  await hold(...claims)
+  await reserve(...claims)
   assert.deepEqual(bound(), ['10.0.0.1 80', '172.17.0.1 80'])
   addresses.push('10.0.0.2')
-  assert.deepEqual(await hold(...claims), {
+  assert.deepEqual(await reserve(...claims), {
     'tcp/80 10.0.0.0/8': ['10.0.0.1', '10.0.0.2'],
     'tcp/80 172.17.0.1': ['172.17.0.1'],
   })
 })
 
 test('a service gets its port at the address of an idle bridge, but not at that of another node', async (t) => {
-  const { taken, binder, hold, bound } = aBinder(t, '10.0.0.1')
+  const { taken, binder, reserve, bound } = aBinder(t, '10.0.0.1')
   taken.set('10.0.0.2', 'EADDRNOTAVAIL')
-  await hold({ ...http, at: ['172.17.0.1', '10.0.0.2'] })
+  await reserve({ ...http, at: ['172.17.0.1', '10.0.0.2'] })
   assert.deepEqual([bound(), warningsOf(binder)], [['172.17.0.1 80'], []])
 })
 
 test('an SCTP port needs no socket, but a kernel that tracks its connections', async (t) => {
-  const { binder, hold, bound } = aBinder(t, '10.0.0.1')
+  const { binder, reserve, bound } = aBinder(t, '10.0.0.1')
   const exists = t.mock.method(fs, 'existsSync', () => true)
   shareBuiltinMocks(t)
   const sctp = { ...http, protocol: 'sctp' } as const
-  assert.deepEqual(await hold(sctp, { ...sctp, at: ['eth0'] }), {
+  assert.deepEqual(await reserve(sctp, { ...sctp, at: ['eth0'] }), {
     'sctp/80': ['0.0.0.0', '::'],
     'sctp/80 eth0': ['10.0.0.1'],
   })
   exists.mock.mockImplementation(() => false)
-  assert.deepEqual([await hold(sctp), bound()], [{}, []])
+  assert.deepEqual([await reserve(sctp), bound()], [{}, []])
   assert.equal(binder.problem(sctp), 'the kernel cannot translate SCTP connections')
 })
 
 test('a UDP port is reserved with a UDP socket', async (t) => {
   const other = createSocket('udp4').bind(0, '127.0.0.1')
   await once(other, 'listening')
-  const { binder, hold } = aBinder(t)
+  const { binder, reserve } = aBinder(t)
   t.after(() => [other.close(), binder.close()])
   const { port } = other.address()
-  const held = await hold({ ...http, protocol: 'udp', port, at: ['127.0.0.1', '127.0.0.77'] })
-  assert.deepEqual(Object.values(held), [['127.0.0.77']])
+  const reserved = await reserve({ ...http, protocol: 'udp', port, at: ['127.0.0.1', '127.0.0.77'] })
+  assert.deepEqual(Object.values(reserved), [['127.0.0.77']])
 })
 
 /** A controller whose proxy process is a server in this process, which responds with the next of `responses`. */
