@@ -99,6 +99,6 @@ function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
     canaries: listCanaries(view, service),
     controls: proven.length > 0 ? proven : old,
     weights: unevenWeights(serving),
-    holdsUpDrain: serving.some((task) => isDrained(task, getNode)),
+    delaysDrain: serving.some((task) => isDrained(task, getNode)),
   }
 }

@@ -37,7 +37,7 @@ export interface TrialFacts {
   readonly controls: readonly TriedTask[]
   /** By task ID. The proxies share out the requests in these proportions. */
   readonly weights: ReadonlyMap<string, number>
-  readonly holdsUpDrain: boolean
+  readonly delaysDrain: boolean
 }
 
 /** The request counts of the canary (`fresh`) and of the old version, over the same period. */
@@ -121,7 +121,7 @@ export class Trial {
 
   /** @returns undefined while the trial must go on. */
   verdict(facts: TrialFacts): CanaryVerdict | undefined {
-    const { nowMs, canaries, controls, holdsUpDrain } = facts
+    const { nowMs, canaries, controls, delaysDrain } = facts
     this.#follow(facts)
     if (canaries.length === 0) return undefined
     const sources = [...this.#sources.values()]
@@ -136,7 +136,7 @@ export class Trial {
 
     const { fresh, old } = sumPairs([compared, ...sources.map(({ next }) => next)])
     const seen = sumPairs(sources.map((source) => source.seen))
-    const monitorMs = Math.min(this.#monitorMs, holdsUpDrain ? drainMonitorMs : Infinity)
+    const monitorMs = Math.min(this.#monitorMs, delaysDrain ? drainMonitorMs : Infinity)
     const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + monitorMs)
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
     const hangs = answered(seen.fresh) + 1 < minResponseRate * sentToCanaries(answered(seen.old), facts)

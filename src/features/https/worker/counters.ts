@@ -16,10 +16,10 @@ export const taskServiceName = (
 /** The requests of a router whose name begins like this count as visits of the site. */
 export const siteRouterName = (serviceId: string, route: string): string => `site-${serviceId}-${route}`
 /** Names the Traefik service at which requests wait for a replacement task. */
-export const holdServiceName = (route: string): string => `hold-${route}`
+export const waitServiceName = (route: string): string => `wait-${route}`
 
 const counterLine =
-  /^(traefik_(?:service_requests_total|router_requests_total|router_request_duration_seconds_\w+(?=\{.*service="hold-))\{.*\}) (\d[\d.e+-]*)$/gm
+  /^(traefik_(?:service_requests_total|router_requests_total|router_request_duration_seconds_\w+(?=\{.*service="wait-))\{.*\}) (\d[\d.e+-]*)$/gm
 /** For gRPC, Traefik counts its status instead: INTERNAL, UNAVAILABLE and DATA_LOSS. UNKNOWN may be a success. */
 const isError = (code: number) => code >= 500 || [13, 14, 15].includes(code)
 /**
@@ -89,13 +89,13 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
   for (const [series, requests] of counters) {
     const [, labels, id] = /^traefik_router_requests_total\{(.*\brouter="site-(\w+)-.*)\}/.exec(series) ?? []
     if (labels === undefined || id === undefined || requests === 0) continue
-    const [code, isHeld] = [parseStatusCode(series), labels.includes('service="hold-')]
+    const [code, isWaitService] = [parseStatusCode(series), labels.includes('service="wait-')]
     const isBounced = bounces.includes(code)
     // The duration of a WebSocket or an event stream is not a wait.
-    const hasWaited = isHeld && !isBounced && labels.includes('protocol="http"')
+    const hasWaited = isWaitService && !isBounced && labels.includes('protocol="http"')
     const visits = {
       requests,
-      errors: isError(code) || (isHeld && [abandoned, overflow].includes(code)) ? requests : 0,
+      errors: isError(code) || (isWaitService && [abandoned, overflow].includes(code)) ? requests : 0,
       bounced: isBounced ? requests : 0,
       longestWaitMs: hasWaited ? Math.round(1000 * longestSeconds(counters, labels)) : 0,
     }

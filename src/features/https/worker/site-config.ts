@@ -15,7 +15,7 @@ import {
 } from '../../../model/services/sites.js'
 import { selectTargets, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
-import { holdServiceName, siteRouterName, taskServiceName } from './counters.js'
+import { waitServiceName, siteRouterName, taskServiceName } from './counters.js'
 import { loginLimit } from './login-limit.js'
 import {
   dotSegmentsRule,
@@ -181,15 +181,17 @@ function* routeEntries(
     yield ['services', service, buildService([{ task, route }])]
   }
   const awaited = routedTasks(site, prefix, input.endpoints).filter(({ task }) => task.isAwaited)
-  const isHeld = weightedServices.length === 0 && awaited.length > 0
+  const mustWait = weightedServices.length === 0 && awaited.length > 0
   yield ['services', name, balancer(site, weightedServices)]
   // This service always exists, because Traefik drops the counters of a removed one while its requests still wait.
-  const hold = holdServiceName(name)
-  yield ['services', hold, buildService(isHeld ? awaited : [])]
+  const waitService = waitServiceName(name)
+  yield ['services', waitService, buildService(mustWait ? awaited : [])]
   const tasks = weightedServices.map((member) => member.name)
   const limit = loginLimit(site.auth)
-  const retries = isHeld ? ['skep-hold-limit', 'skep-hold'] : ['skep-retry']
-  for (const [at, clientRoute] of [...clientRoutes(isHeld ? hold : name, site, tasks, input)].entries()) {
+  const retries = mustWait ? ['skep-wait-limit', 'skep-wait'] : ['skep-retry']
+  for (const [at, clientRoute] of [
+    ...clientRoutes(mustWait ? waitService : name, site, tasks, input),
+  ].entries()) {
     const { rank, conditions, service, middlewares } = clientRoute
     const handler = { service, middlewares: [...middlewares, ...retries] }
     const [rule, priority] = [[prefixRule(prefix), ...conditions].join(' && '), computePriority(prefix, rank)]

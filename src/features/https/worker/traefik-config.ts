@@ -60,7 +60,7 @@ const dialMs = 750
  * Limits how long and how many requests wait for a replacement task (`isAwaited`). Each attempt times out after
  * `dialMs`.
  */
-const hold = { maxMs: 30_000, maxRequests: 500 }
+const waitLimits = { maxMs: 30_000, maxRequests: 500 }
 
 const middlewares = {
   'skep-200': response(200),
@@ -72,10 +72,10 @@ const middlewares = {
   // Repeats only requests that were never sent, such as one to a task that has just crashed.
   'skep-retry': { retry: { attempts: 5 } },
   // The option `timeout` would not do: Traefik 3.7.1 can respond with an empty 200 when it expires.
-  'skep-hold': { retry: { attempts: hold.maxMs / dialMs } },
+  'skep-wait': { retry: { attempts: waitLimits.maxMs / dialMs } },
   // The huge `depth` gives all requests the same, empty source, which makes the limit global.
-  'skep-hold-limit': {
-    inFlightReq: { amount: hold.maxRequests, sourceCriterion: { ipStrategy: { depth: 10_000_000 } } },
+  'skep-wait-limit': {
+    inFlightReq: { amount: waitLimits.maxRequests, sourceCriterion: { ipStrategy: { depth: 10_000_000 } } },
   },
   // Challenges are forwarded to skepd, so their rate is limited.
   'skep-limit': { rateLimit: { average: 20, burst: 100 } },

@@ -133,7 +133,7 @@ test('a route waits for a successor only if no task serves, and never without it
   const successor = task(2, { serving: false, phase: 'started', isAwaited: true })
   const routeWith = (...tasks: DataPathEndpoint[]) => {
     proxies.setTables(tablesOf(...tasks), () => undefined)
-    return [targets(), /"skep-hold-limit",\s+"skep-hold"/.test(proxies.config?.text ?? '')]
+    return [targets(), /"skep-wait-limit",\s+"skep-wait"/.test(proxies.config?.text ?? '')]
   }
   proxies.setSites(sites)
   assert.deepEqual(routeWith(task(1), successor), [['10.0.4.1:80'], false])

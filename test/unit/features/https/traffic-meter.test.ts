@@ -42,7 +42,7 @@ test("a site's counts begin with the meter, and outlive proxies and tasks", asyn
 
 /** Returns the visits of requests that the proxy has held for these times. */
 function held(code: number, seconds: readonly number[], protocol = 'http') {
-  const labels = `code="${code}",protocol="${protocol}",router="site-web-a-0-80@file",service="hold-a@file"`
+  const labels = `code="${code}",protocol="${protocol}",router="site-web-a-0-80@file",service="wait-a@file"`
   const lines = [
     ...[1, 2, Infinity].map(
       (le) =>

@@ -27,7 +27,7 @@ function play(script: (second: number) => Second): string {
       canaries: [{ id: 'fresh', nodeId: 'n2' }],
       controls: [{ id: 'old', nodeId: 'n3' }],
       weights: new Map(tasks.map(({ id }) => [id, 1])),
-      holdsUpDrain: false,
+      delaysDrain: false,
       ...more,
     }
     trial.record('n1', fault ?? { tasks, silent }, facts)
