@@ -130,11 +130,11 @@ export class SshEndpoint implements DaemonEndpoint {
     session.once('exit', (code) => {
       if (code === sshFailure && !session.killed) onLostLogin()
     })
-    const answered: Promise<unknown> = new Promise((resolve) => {
+    const responded: Promise<unknown> = new Promise((resolve) => {
       session.once('close', resolve)
       stream.once('data', () => setTimeout(resolve, longestResponseMs).unref())
-    }).then(() => this.#sessions.delete(answered))
-    this.#sessions.add(answered)
+    }).then(() => this.#sessions.delete(responded))
+    this.#sessions.add(responded)
     return stream
   }
 

@@ -21,11 +21,11 @@ export async function withDeadline<T>(
 /** Resolves with the result of `work`, or with undefined after `delayMs`. A timeout does not cancel the work. */
 export async function inTime<T>(env: Env, delayMs: number, work: Promise<T>): Promise<T | undefined> {
   let cancel: () => void = () => undefined
-  const late = new Promise<undefined>((resolve) => {
+  const timedOut = new Promise<undefined>((resolve) => {
     cancel = env.after(delayMs, () => resolve(undefined))
   })
   try {
-    return await Promise.race([work, late])
+    return await Promise.race([work, timedOut])
   } finally {
     cancel()
   }

@@ -51,12 +51,12 @@ const longestSilenceMs = 120_000
  */
 export async function awaitDaemon(api: DaemonClient, timeoutMs: number): Promise<void> {
   const limitMs = Math.min(Math.max(timeoutMs, connectTimeoutMs), longestSilenceMs)
-  const late = new AbortController()
+  const deadline = new AbortController()
   const timers = [
     setTimeout(() => console.error(`! waiting for the daemon at ${api.url}`), quietMs),
     setTimeout(
       () =>
-        late.abort(
+        deadline.abort(
           new Error(
             `the daemon at ${api.url} has not responded in ${limitMs / 1000} s. Check its host and its firewall`,
           ),
@@ -64,7 +64,7 @@ export async function awaitDaemon(api: DaemonClient, timeoutMs: number): Promise
       limitMs,
     ),
   ]
-  await api.send('GET', '/_ping', { signal: late.signal }).finally(() => timers.forEach(clearTimeout))
+  await api.send('GET', '/_ping', { signal: deadline.signal }).finally(() => timers.forEach(clearTimeout))
 }
 
 /** A deployment's deadline. Until it expires, requests that fail during a daemon restart or election are retried. */

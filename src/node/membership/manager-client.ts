@@ -156,8 +156,8 @@ export class ManagerClient {
     const path = `${tunnelPath}?${encodeURIComponent(tunnelId)}`
     const tls = clientTlsOptions(this.#keys.credentials)
     return withDeadline(this.#env, tunnelTimeoutMs, (deadline) =>
-      withAnySignal([signal, deadline], (either) =>
-        connectForCalls(this.#env, this.#toDialAddress(address), path, { tls }, either),
+      withAnySignal([signal, deadline], (anySignal) =>
+        connectForCalls(this.#env, this.#toDialAddress(address), path, { tls }, anySignal),
       ),
     )
   }

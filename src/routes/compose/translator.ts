@@ -44,8 +44,10 @@ export class Translator {
     const { env, backend, closing } = this.#context
     const user = access.restriction?.user.id
     const ended = new AbortController()
-    const late = `stack ${job.stack} was not ready to deploy in ${longestMinutes} minutes, and has not changed: check its registries`
-    const cancel = env.after(longestMinutes * 60_000, () => ended.abort(new SwarmError('Unavailable', late)))
+    const timeoutText = `stack ${job.stack} was not ready to deploy in ${longestMinutes} minutes, and has not changed: check its registries`
+    const cancel = env.after(longestMinutes * 60_000, () =>
+      ended.abort(new SwarmError('Unavailable', timeoutText)),
+    )
     return withAnySignal([gone, closing, ended.signal], async (signal) => {
       setMaxListeners(0, signal)
       try {

@@ -177,7 +177,7 @@ export async function untilRouted(
   const taskIds = report.services
     .flatMap(({ serviceId }) => view.tasks.by('service', serviceId).filter(isRouted))
     .map(({ id }) => id)
-  await withDeadline(env, routingTimeoutMs, (late) => backend.network.untilRouted(taskIds, late))
+  await withDeadline(env, routingTimeoutMs, (deadline) => backend.network.untilRouted(taskIds, deadline))
 }
 
 const getName = ({ spec }: Service) => spec.Name

@@ -46,11 +46,11 @@ export async function watchEngine(
 
 /** Returns why a ping has failed, if it has. It times out even if the ping ignores its signal. */
 function checkPing(env: Env, ping: Ping): Promise<string | undefined> {
-  const silence = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
-  return withDeadline(env, responseTimeoutMs, (late) =>
-    abortable(late, ping(late)).then(
+  const timeoutText = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
+  return withDeadline(env, responseTimeoutMs, (deadline) =>
+    abortable(deadline, ping(deadline)).then(
       () => undefined,
-      (error: unknown) => (late.aborted ? silence : errorText(error)),
+      (error: unknown) => (deadline.aborted ? timeoutText : errorText(error)),
     ),
   )
 }

@@ -296,8 +296,8 @@ export class SessionClient {
   async #connect(): Promise<Connection> {
     const dialed = this.#dial(this.#connectTimeoutMs)
     try {
-      return await withDeadline(this.#env, this.#connectTimeoutMs + dialGraceMs, (late) =>
-        withAnySignal([late, this.#stopping.signal], (signal) => abortable(signal, dialed)),
+      return await withDeadline(this.#env, this.#connectTimeoutMs + dialGraceMs, (deadline) =>
+        withAnySignal([deadline, this.#stopping.signal], (signal) => abortable(signal, dialed)),
       )
     } catch (error) {
       dialed.then((connection) => connection.close(CloseCode.GoingAway, 'too late')).catch(() => undefined)

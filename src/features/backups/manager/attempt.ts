@@ -300,9 +300,9 @@ export class BackupAttempt {
   }
 
   #within<T>(limitMs: number, reason: string, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    return withDeadline(this.#context.env, limitMs, (late) =>
-      withAnySignal([late, this.#signal], work).catch((cause: unknown) => {
-        throw late.aborted
+    return withDeadline(this.#context.env, limitMs, (deadline) =>
+      withAnySignal([deadline, this.#signal], work).catch((cause: unknown) => {
+        throw deadline.aborted
           ? new Error(`${reason} (${formatDuration(limitMs * nanosPerMs)})`, { cause })
           : cause
       }),

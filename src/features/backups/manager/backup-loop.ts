@@ -83,12 +83,12 @@ export function createBackupLoop(
       attempts.set(id, { basis: fingerprintPlan(plan), plan, startedAtMs: nowMs })
       queue.run(id, (signal) => {
         const ended = new AbortController()
-        return withAnySignal([signal, ended.signal], (until) => runAttempt(plan, target, until)).finally(
-          () => {
-            ended.abort()
-            queue.add(wholeCluster)
-          },
-        )
+        return withAnySignal([signal, ended.signal], (anySignal) =>
+          runAttempt(plan, target, anySignal),
+        ).finally(() => {
+          ended.abort()
+          queue.add(wholeCluster)
+        })
       })
       return true
     }

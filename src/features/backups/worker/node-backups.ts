@@ -100,8 +100,8 @@ export class NodeBackups {
       for (const name of ['state', 'images']) await restic.restore(snapshot.id, `/swarm/${name}`, '/restored')
     }
     try {
-      await withDeadline(this.#env, maxTransferMs, (late) =>
-        this.#with({ repository }, { ownMounts }, late, restore),
+      await withDeadline(this.#env, maxTransferMs, (deadline) =>
+        this.#with({ repository }, { ownMounts }, deadline, restore),
       )
       yield* this.#env.files.stream(archive)
     } finally {
@@ -147,12 +147,12 @@ export class NodeBackups {
    */
   #open({ repository, swarmId, mustExist }: BackupArgs<'open'>, signal: AbortSignal) {
     return this.#sandbox(repository, { onlyLists: true }, signal, (run) =>
-      withDeadline(this.#env, openTimeoutMs, async (late) => {
-        const snapshots = await withAnySignal([signal, late], async (until) => {
-          const restic = new Restic(repository, run, until)
+      withDeadline(this.#env, openTimeoutMs, async (deadline) => {
+        const snapshots = await withAnySignal([signal, deadline], async (anySignal) => {
+          const restic = new Restic(repository, run, anySignal)
           return restic.open(mustExist).then(() => restic.list())
         }).catch((error: unknown) => {
-          throw late.aborted
+          throw deadline.aborted
             ? wrongState(`${repository.url} does not answer: check the URL and the firewall`)
             : error
         })
@@ -212,9 +212,9 @@ export class NodeBackups {
   /** Restores a volume or path into the staging volume of a move. A second attempt keeps the files of the first. */
   async #fetch(volumes: NodeVolumes, args: BackupArgs<'fetch'>, signal: AbortSignal) {
     let bytes = 0
-    await volumes.fill(args, signal, async (staging, until) => {
+    await volumes.fill(args, signal, async (staging, anySignal) => {
       const taskMounts = [buildMount(parseVolumeName(staging), '/staging', false)]
-      bytes = await this.#with(args, { taskMounts }, until, (restic) =>
+      bytes = await this.#with(args, { taskMounts }, anySignal, (restic) =>
         restic.restore(args.id, args.path, '/staging/restored'),
       )
       return join('restored', posix.basename(args.path))
@@ -234,9 +234,9 @@ export class NodeBackups {
       this.#jobs.set(job, call)
     }
     try {
-      return await withAnySignal([signal, call.abort.signal], (until) =>
-        this.#sandbox(repository, needs, until, (run) =>
-          work((call.restic = new Restic(repository, run, until))),
+      return await withAnySignal([signal, call.abort.signal], (anySignal) =>
+        this.#sandbox(repository, needs, anySignal, (run) =>
+          work((call.restic = new Restic(repository, run, anySignal))),
         ),
       )
     } finally {

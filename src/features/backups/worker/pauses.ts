@@ -70,15 +70,17 @@ export class Pauses {
     const paused: string[] = []
     const beganAtMs = env.monotonicMs()
     const [outcome] = await Promise.allSettled([
-      withDeadline(env, request.maxMs, async (late) => {
+      withDeadline(env, request.maxMs, async (deadline) => {
         for (const id of listContainerIds(tasks)) {
           if (!(await this.#freezer.isActive(id))) continue
           paused.push(id)
           await this.#pause(id, beganAtMs + request.maxMs + watchdogDelayMs)
         }
-        await withAnySignal([signal, late], (either) => abortable(either, work())).catch((error: unknown) => {
-          throw late.aborted ? tooLong(request) : error
-        })
+        await withAnySignal([signal, deadline], (anySignal) => abortable(anySignal, work())).catch(
+          (error: unknown) => {
+            throw deadline.aborted ? tooLong(request) : error
+          },
+        )
         // A container that a user had paused may have been unpaused meanwhile.
         for (const id of listContainerIds(tasks).filter((other) => !paused.includes(other)))
           if (await this.#freezer.isActive(id)) throw wrongState(disturbedText)

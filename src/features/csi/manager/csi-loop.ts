@@ -61,8 +61,8 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
       const run = (until: AbortSignal) => runStep(access, store.view, volume, step, until)
       return withDeadline(env, csiTimeoutMs, (deadline) =>
         withAnySignal([signal, deadline], run).catch((error: unknown) => {
-          const late = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${csiTimeoutMs / 1000} s`
-          throw deadline.aborted ? new SwarmError('DeadlineExceeded', late) : error
+          const timeoutText = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${csiTimeoutMs / 1000} s`
+          throw deadline.aborted ? new SwarmError('DeadlineExceeded', timeoutText) : error
         }),
       )
     }

@@ -259,8 +259,8 @@ export function withAcmeSession<T>(
   { directory, keyPem }: Pick<AcmeOptions, 'directory' | 'keyPem'>,
   talk: (acme: AcmeClient) => Promise<T>,
 ): Promise<T> {
-  return withDeadline(env, sessionTimeoutMs, (late) =>
-    withAnySignal([stopping, late], (signal) =>
+  return withDeadline(env, sessionTimeoutMs, (deadline) =>
+    withAnySignal([stopping, deadline], (signal) =>
       talk(new AcmeClient({ env, web, directory, keyPem, signal })),
     ),
   )

@@ -28,7 +28,7 @@ export async function checkHostName(
   if (addresses.length === 0) return 'it has no A or AAAA record'
   const token = env.randomBytes(16).toString('base64url')
 
-  async function problemAt(address: string, until: AbortSignal): Promise<string | undefined> {
+  async function problemAt(address: string, anySignal: AbortSignal): Promise<string | undefined> {
     const record = `its ${isIPv6(address) ? 'AAAA' : 'A'} record ${address}`
     let url = new URL(`http://${host}${challengePath}${token}`)
     for (let redirects = 0; redirects <= maxRedirects; redirects++) {
@@ -36,7 +36,7 @@ export async function checkHostName(
       try {
         const { status, headers, body } = await web.request(
           buildRequest(url, url.hostname === host ? address : url.hostname),
-          until,
+          anySignal,
         )
         if (status === 200 && body === `${token}.${thumbprint}`) return undefined
         const { location } = headers
@@ -57,8 +57,10 @@ export async function checkHostName(
 
   const hasIpv4 = !addresses.every(isIPv6)
   const chosen = addresses.toSorted().slice(0, maxAddresses)
-  const problems = await withDeadline(env, timeoutMs, (late) =>
-    withAnySignal([signal, late], (until) => Promise.all(chosen.map((address) => problemAt(address, until)))),
+  const problems = await withDeadline(env, timeoutMs, (deadline) =>
+    withAnySignal([signal, deadline], (anySignal) =>
+      Promise.all(chosen.map((address) => problemAt(address, anySignal))),
+    ),
   )
   return problems.find((problem) => problem !== undefined)
 }

@@ -114,7 +114,7 @@ export class Trial {
     const known = canaries.filter(({ id }) => before.has(id))
     if (known.length === 0) return
     source.next = sumPairs([source.next, { fresh: gain(known), old }])
-    if (answered(old) === 0) return
+    if (countResponses(old) === 0) return
     source.samples = merged([...source.samples, { ...source.next, atMs: nowMs }], nowMs - settleMs)
     source.next = noPair
   }
@@ -139,7 +139,8 @@ export class Trial {
     const monitorMs = Math.min(this.#monitorMs, delaysDrain ? drainMonitorMs : Infinity)
     const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + monitorMs)
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
-    const hangs = answered(seen.fresh) + 1 < minResponseRate * sentToCanaries(answered(seen.old), facts)
+    const hangs =
+      countResponses(seen.fresh) + 1 < minResponseRate * sentToCanaries(countResponses(seen.old), facts)
     const isUnclear = isLost || hasGap || hangs || isBad(compared.fresh)
     // Without an old task, there is no baseline of normal errors, and the update may be a repair.
     const isSuspect = controls.length > 0 ? mayExceed(seen, this.#limit) : errorRate(seen.fresh) > 1 / 2
@@ -203,7 +204,7 @@ function sentToCanaries(toOld: number, { canaries, controls, weights }: TrialFac
   return controls.length > 0 ? (toOld * weigh(canaries)) / weigh(controls) : 0
 }
 
-const answered = ({ requests, unanswered }: Counts) => requests - unanswered
+const countResponses = ({ requests, unanswered }: Counts) => requests - unanswered
 const errorRate = ({ requests, errors }: Counts) => errors / (requests || 1)
 const excess = (fresh: Counts, old: Counts) => errorRate(fresh) - errorRate(old)
 

@@ -102,7 +102,7 @@ export class Proxies implements ProxyRoutes {
 
   async ready(signal: AbortSignal): Promise<void> {
     const isReady = () => this.config !== undefined
-    await this.#inTime(signal, (until) => this.#changed.until(isReady, until))
+    await this.#inTime(signal, (anySignal) => this.#changed.until(isReady, anySignal))
     if (!isReady()) throw new TaskError('the proxy waits for its routes from a manager', { temporary: true })
   }
 
@@ -143,14 +143,14 @@ export class Proxies implements ProxyRoutes {
     const url = new URL(
       `${site.tls === 'off' ? 'http' : 'https'}://${prefix.host.replace('*', 'skep-probe')}${prefix.path}`,
     )
-    return withDeadline(this.#env, probeTimeoutMs, async (late) => {
+    return withDeadline(this.#env, probeTimeoutMs, async (deadline) => {
       try {
-        await proxy.reload(late)
-        const { status, location } = await proxy.ask(url, late, isProtected(site))
+        await proxy.reload(deadline)
+        const { status, location } = await proxy.ask(url, deadline, isProtected(site))
         // Many applications only redirect at `/`, so follow the redirect. That request goes without skepd's key,
         // because a task has chosen its path.
         const next = status < 400 ? this.#ownPage(prefix, url, location) : undefined
-        if (next !== undefined) return { status: (await proxy.ask(next, late)).status }
+        if (next !== undefined) return { status: (await proxy.ask(next, deadline)).status }
         const spoken = schemeErrors.includes(status)
           ? await proxy.schemesAt(first.task.addresses[0] ?? '', first.route.port)
           : []
@@ -160,7 +160,7 @@ export class Proxies implements ProxyRoutes {
           (isUnanswered && `answers with ${status} ${STATUS_CODES[status]}`)
         return { status, ...(fault && { fault }) }
       } catch (error) {
-        const why = late.aborted ? ` within ${probeTimeoutMs / 1000} seconds` : `: ${errorText(error)}`
+        const why = deadline.aborted ? ` within ${probeTimeoutMs / 1000} seconds` : `: ${errorText(error)}`
         return { fault: `gives no answer${why}` }
       }
     })
@@ -210,8 +210,8 @@ export class Proxies implements ProxyRoutes {
   async #reload(onLoaded?: () => void): Promise<void> {
     const started = this.#started()
     try {
-      await this.#inTime(this.#closing.signal, (until) =>
-        Promise.all(started.map((manager) => manager.reloadProxy(until))),
+      await this.#inTime(this.#closing.signal, (anySignal) =>
+        Promise.all(started.map((manager) => manager.reloadProxy(anySignal))),
       )
       onLoaded?.()
     } catch (error) {
@@ -223,8 +223,8 @@ export class Proxies implements ProxyRoutes {
     }
   }
 
-  #inTime(signal: AbortSignal, work: (until: AbortSignal) => Promise<unknown>): Promise<unknown> {
-    return withDeadline(this.#env, timeoutMs, (late) => withAnySignal([signal, late], work))
+  #inTime(signal: AbortSignal, work: (anySignal: AbortSignal) => Promise<unknown>): Promise<unknown> {
+    return withDeadline(this.#env, timeoutMs, (deadline) => withAnySignal([signal, deadline], work))
   }
 }
 

@@ -91,7 +91,9 @@ export class TraefikLink implements ProxyLink {
   }
 
   schemesAt(address: string, port: number): Promise<readonly string[]> {
-    return withDeadline(this.#env, greetingMs, (late) => detectSchemes(() => this.#dial(address, port), late))
+    return withDeadline(this.#env, greetingMs, (deadline) =>
+      detectSchemes(() => this.#dial(address, port), deadline),
+    )
   }
 
   version(containerId: string, signal: AbortSignal): Promise<string | undefined> {
@@ -195,7 +197,7 @@ async function fetchProxyVersion(
     const output = await api.send('POST', `/exec/${Id}/start`, { json: { Tty: true }, signal })
     return /Version: +v?(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(output.toString())?.[1]
   }
-  return withDeadline(env, versionTimeoutMs, (late) => withAnySignal([stop, late], ask)).catch(
+  return withDeadline(env, versionTimeoutMs, (deadline) => withAnySignal([stop, deadline], ask)).catch(
     (error: unknown) => {
       stop.throwIfAborted()
       env.log.warn(

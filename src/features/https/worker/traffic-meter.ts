@@ -111,9 +111,11 @@ export class TrafficMeter {
   #refresh(): Promise<void> {
     if (this.#env.monotonicMs() < this.#staleAtMs) return this.#reading
     this.#staleAtMs = Infinity
-    return (this.#reading = withDeadline(this.#env, timeoutMs, (late) => this.#read(late)).finally(() => {
-      this.#staleAtMs = this.#env.monotonicMs() + freshMs
-    }))
+    return (this.#reading = withDeadline(this.#env, timeoutMs, (deadline) => this.#read(deadline)).finally(
+      () => {
+        this.#staleAtMs = this.#env.monotonicMs() + freshMs
+      },
+    ))
   }
 
   async #read(signal: AbortSignal): Promise<void> {

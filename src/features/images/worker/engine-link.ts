@@ -54,9 +54,9 @@ export class RegistryLink implements EngineLink {
     // Engines delete an image when its last tag is removed.
     if (!hasTag) await this.#images.tag(id, localImageTag(id, 'unused'))
     const tag = this.#env.randomBytes(8).toString('hex')
-    const isPushed = await this.#viaRegistry(target, `:${tag}`, signal, async (session, until) => {
+    const isPushed = await this.#viaRegistry(target, `:${tag}`, signal, async (session, anySignal) => {
       await this.#images.tag(id, `${session.name}:${tag}`)
-      await this.#images.push(session, tag, until)
+      await this.#images.push(session, tag, anySignal)
       await this.#release(`${session.name}:${tag}`)
     })
     if (isPushed) return
@@ -76,8 +76,8 @@ export class RegistryLink implements EngineLink {
       // Unlike after a failure, this must work: a repair relies on it.
       await this.#images.remove(reference)
     }
-    const isPulled = await this.#viaRegistry(source, `@${digest}`, signal, async (session, until) => {
-      await this.#images.pull(session, digest, until)
+    const isPulled = await this.#viaRegistry(source, `@${digest}`, signal, async (session, anySignal) => {
+      await this.#images.pull(session, digest, anySignal)
       await useOnce(`${session.name}@${digest}`)
     })
     if (isPulled) return
@@ -119,7 +119,7 @@ export class RegistryLink implements EngineLink {
     return this.#registry.serve(peer, async (session) => {
       try {
         await this.#withReference(session.name, suffix, () =>
-          withAnySignal([signal, session.failed], (until) => work(session, until)),
+          withAnySignal([signal, session.failed], (anySignal) => work(session, anySignal)),
         )
         return true
       } catch (error) {

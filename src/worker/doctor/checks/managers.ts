@@ -110,10 +110,10 @@ export const managerChecks = [
   }),
   check('raft lag', 'quorum', (quorum) => {
     if (quorum === undefined || quorum.lags.size === 0) return []
-    const late = [...quorum.lags].filter(([, entries]) => entries > lagWarnEntries)
-    return late.length === 0
+    const lagging = [...quorum.lags].filter(([, entries]) => entries > lagWarnEntries)
+    return lagging.length === 0
       ? ok(`at most ${Math.max(...quorum.lags.values())} entries`)
-      : late.map(([name, entries]) =>
+      : lagging.map(([name, entries]) =>
           warn(
             `manager ${name} is ${entries} entries behind the leader`,
             `Look for a slow disk or network there: \`skep doctor\` on ${name}`,

@@ -128,12 +128,12 @@ export class HealthRunner {
 
   /** Runs the health check once. @returns false if it timed out. */
   #check(id: string, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    return withDeadline(this.#env, timeoutMs, async (late) => {
+    return withDeadline(this.#env, timeoutMs, async (deadline) => {
       try {
-        await withAnySignal([signal, late], (ended) => this.#api.runHealthCheck(id, ended))
+        await withAnySignal([signal, deadline], (anySignal) => this.#api.runHealthCheck(id, anySignal))
       } catch (error) {
         if (signal.aborted) throw error
-        if (late.aborted) return false
+        if (deadline.aborted) return false
         this.#env.log.debug({ containerId: id, err: error }, 'could not run a health check')
       }
       return true

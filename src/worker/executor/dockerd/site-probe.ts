@@ -53,8 +53,8 @@ async function untilRouteResponds(
   let brokenInARow = 0
   for (let polls = 1; existsSync(site.sandbox) && brokenInARow < maxBrokenExchanges; polls++) {
     try {
-      const status = await withDeadline(env, responseTimeoutMs, (late) =>
-        withAnySignal([signal, late], (ended) => requestStatus(site, route, ended)),
+      const status = await withDeadline(env, responseTimeoutMs, (deadline) =>
+        withAnySignal([signal, deadline], (anySignal) => requestStatus(site, route, anySignal)),
       )
       if (status !== undefined && !isUnavailable(status)) return true
       brokenInARow = 0
