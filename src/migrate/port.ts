@@ -54,7 +54,7 @@ export const migrationCalls = {
  * Creates the server for the migration port. It refuses clients that lack a manager certificate of this swarm.
  * @param getCalls receives the caller's node ID, and must check that the node is still a manager.
  */
-export function migrationServer(
+export function createMigrationServer(
   env: IoEnv,
   credentials: NodeCredentials,
   getCalls: (callerId: string) => HostCalls,
@@ -77,7 +77,7 @@ export function migrationServer(
 }
 
 /** Returns a client for another host, whose certificate must identify it as node `nodeId`. */
-export function remoteHost(
+export function createHostClient(
   env: IoEnv,
   credentials: NodeCredentials,
   nodeId: string,

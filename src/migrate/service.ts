@@ -12,7 +12,7 @@ import { readJournal } from './host/journal.js'
 import { StepRunner } from './host/step-runner.js'
 import { hostSteps, unlock } from './host/steps.js'
 import { isManager } from './plan/survey.js'
-import { migrationServer, remoteHost, type HostCalls } from './port.js'
+import { createMigrationServer, createHostClient, type HostCalls } from './port.js'
 import { migrationPort, type MigrationStatus, type PlannedHost } from './protocol.js'
 
 /** Timeout for asking skepd who the managers are. After it, the list in the migration journal is used instead. */
@@ -100,7 +100,9 @@ export class MigrationService {
   }
 
   async #listen(credentials: NodeCredentials): Promise<void> {
-    const server = migrationServer(this.#host.env, credentials, (callerId) => this.#createCalls(callerId))
+    const server = createMigrationServer(this.#host.env, credentials, (callerId) =>
+      this.#createCalls(callerId),
+    )
     // `::` also accepts IPv4, but fails on a host without IPv6.
     await server
       .listen({ host: '::', port: migrationPort })
@@ -127,7 +129,7 @@ export class MigrationService {
   async #getCalls({ nodeId, addr }: PlannedHost): Promise<HostCalls> {
     const ownId = await this.#ownNodeId()
     if (nodeId === ownId) return this.#createCalls(ownId)
-    return remoteHost(this.#host.env, await this.#ownCredentials(), nodeId, {
+    return createHostClient(this.#host.env, await this.#ownCredentials(), nodeId, {
       host: addr,
       port: migrationPort,
     })

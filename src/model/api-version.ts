@@ -1,6 +1,6 @@
 import { memoize } from '../env/memoize.js'
 
-const numbersOf = memoize((version: string) => version.split('.').map(Number))
+const parseVersionNumbers = memoize((version: string) => version.split('.').map(Number))
 
 /** Clamps an API version to the range that an engine supports. Returns `max` if `requested` is empty. */
 export function clampApiVersion(requested: string, min: string, max: string): string {
@@ -10,8 +10,8 @@ export function clampApiVersion(requested: string, min: string, max: string): st
 
 /** Compares dotted versions number by number: 1.9 < 1.10 < 1.41 < 1.41.5. Negative when `a` is older. */
 export function compareVersions(a: string, b: string): number {
-  const left = numbersOf(a)
-  const right = numbersOf(b)
+  const left = parseVersionNumbers(a)
+  const right = parseVersionNumbers(b)
   for (let at = 0; at < Math.max(left.length, right.length); at++) {
     const difference = (left[at] ?? 0) - (right[at] ?? 0)
     if (difference !== 0) return difference

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
-import { contextUrl } from './context.js'
+import { formatContextUrl } from './context.js'
 import type { HostInventory } from './facts.js'
 import { formatPackage } from './install.js'
 import {
@@ -320,7 +320,7 @@ const switchesSocket = ({ engine, socket }: HostInventory) => engine === 'missin
 function contextStep(host: HostInventory, name: string): Extract<AddStep, { kind: 'context' }> {
   const { destination } = host
   const servesSocket = host.socket === 'on' || (!isNode(host) && switchesSocket(host))
-  const url = contextUrl(destination, servesSocket)
+  const url = formatContextUrl(destination, servesSocket)
   return { destination, kind: 'context', name, url, text: `become this machine's Docker context "${name}"` }
 }
 

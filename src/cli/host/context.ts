@@ -15,7 +15,7 @@ export interface SshContext extends KnownManager {
 }
 
 /** Older docker CLIs refuse a path, so the URL has none if skepd serves Docker's socket. */
-export const contextUrl = (destination: string, servesSocket: boolean): string =>
+export const formatContextUrl = (destination: string, servesSocket: boolean): string =>
   `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
 
 export const fetchNodeId = async (api: DaemonClient): Promise<string> => (await readNodeInfo(api)).NodeID
@@ -39,7 +39,7 @@ export function saveContext(
 ): void {
   const others = nodes
     .filter((node) => isManager(node) && node.id !== nodeId && isDestination(node.destination))
-    .map(({ id, destination }) => ({ nodeId: id, url: contextUrl(destination, false) }))
+    .map(({ id, destination }) => ({ nodeId: id, url: formatContextUrl(destination, false) }))
   writeContextHosts(
     name,
     { url, swarm: { id: swarmId, managers: [{ nodeId, url }, ...others] } },

@@ -3,7 +3,7 @@ import { hasCode } from '../../model/errors.js'
 import { call } from '../../routes/call.js'
 import { Drain } from '../drain/drain.js'
 import { shortPaths } from '../names/index.js'
-import { contextUrl, examineContext, fetchNodeId, saveContext } from './context.js'
+import { formatContextUrl, examineContext, fetchNodeId, saveContext } from './context.js'
 import { examineHost, examineNodeHost } from './facts.js'
 import { joinGroups } from './install.js'
 import { approve, getPrinter, type PlanOptions } from './plan.js'
@@ -65,7 +65,7 @@ export async function removeHost(
       api = host.api
       if (context?.nodeId !== id) return
       if (facts.isInGroup === '') await joinGroups(host, facts.user)
-      context = { ...context, nodeId, url: contextUrl(destination, facts.socket === 'on') }
+      context = { ...context, nodeId, url: formatContextUrl(destination, facts.socket === 'on') }
       saveContext(context, nodes)
     },
     demote: () => demote(api, id),

@@ -4,7 +4,7 @@ import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { failedInitId } from './data.js'
 import { findProblems } from './index.js'
-import { leaderFacts, type ProblemSource } from './problem.js'
+import { buildLeaderFacts, type ProblemSource } from './problem.js'
 
 /** A problem can end without a commit, for example when a manager responds again. */
 const recheckMs = 1000
@@ -37,10 +37,13 @@ function dropEnded(tx: Tx, manager: ProblemSource): void {
     if (copy.failedInit && cluster.acknowledgements.some(({ id }) => id === failedInitId(copy)))
       tx.update('localVolumes', copy.id, { failedInit: undefined })
   const names = new Set(cluster.acknowledgements.flatMap(({ services }) => services))
-  const { acknowledged } = findProblems(leaderFacts(manager, tx, { nowMs: tx.clusterMs, unixMs: tx.nowMs }), {
-    hasService: (name) => names.has(name),
-    hasSwarm: true,
-  })
+  const { acknowledged } = findProblems(
+    buildLeaderFacts(manager, tx, { nowMs: tx.clusterMs, unixMs: tx.nowMs }),
+    {
+      hasService: (name) => names.has(name),
+      hasSwarm: true,
+    },
+  )
   const lasting = new Set<string>()
   for (const { id, kind, acknowledgedAtMs } of acknowledged) {
     // A clock that steps back must not prolong an acknowledgement.

@@ -64,7 +64,7 @@ export interface ProblemFacts {
 export type ProblemSource = Pick<ProblemFacts, 'parts' | 'managerStatus'>
 
 /** Returns the facts for a control loop, which runs only while the swarm has a leader. */
-export function leaderFacts(
+export function buildLeaderFacts(
   manager: ProblemSource,
   view: View,
   time: Pick<ProblemFacts, 'nowMs' | 'unixMs'>,

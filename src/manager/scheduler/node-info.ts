@@ -177,7 +177,7 @@ function computeFraction({ total, reserved }: ResourceUse): number {
 }
 
 /** Total and reserved generic resources of a node, by kind. */
-export function genericUse({
+export function computeGenericUse({
   node,
   freeGenerics,
 }: Pick<NodeInfo, 'node' | 'freeGenerics'>): readonly (ResourceUse & { readonly kind: string })[] {
@@ -190,7 +190,7 @@ export function genericUse({
 }
 
 /** Caches each node's total reservations. The key is the node's task array, which is replaced when a task changes. */
-const totalOf = memoize((tasks: readonly Task[]) => {
+const sumLoads = memoize((tasks: readonly Task[]) => {
   const loads = tasks.flatMap((task) => getTaskLoad(task) ?? [])
   return {
     nanoCpus: loads.reduce((sum, load) => sum + load.nanoCpus, 0),
@@ -200,5 +200,5 @@ const totalOf = memoize((tasks: readonly Task[]) => {
 
 /** Resources that the tasks on a node have reserved. */
 export function sumReservations(view: Pick<View, 'tasks'>, nodeId: string) {
-  return totalOf(view.tasks.by('node', nodeId))
+  return sumLoads(view.tasks.by('node', nodeId))
 }

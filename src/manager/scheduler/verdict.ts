@@ -3,7 +3,7 @@ import type { View } from '../../store/schema.js'
 import { listFailingFilters, findFailingFilter, filters, type Filter } from './filters/index.js'
 import { volumes } from './filters/load.js'
 import { constraints } from './filters/node.js'
-import { type NodeInfo, type ResourceUse, genericUse } from './node-info.js'
+import { type NodeInfo, type ResourceUse, computeGenericUse } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
 /** A reason why a node cannot run a task, for display to users. */
@@ -44,7 +44,7 @@ export function evaluateNode(
     reasons,
     nanoCpus: state.nanoCpus,
     memoryBytes: state.memoryBytes,
-    genericResources: genericUse(state),
+    genericResources: computeGenericUse(state),
     activeTasks: state.active,
     activeTasksOfService: state.countActive(requirements.serviceId),
   }

@@ -1,6 +1,6 @@
 import { BlockList } from 'node:net'
 import { forgetConnections } from '../../worker/dataplane/apply/connections.js'
-import { enter, KernelError, type ConnectionTable } from '../../worker/dataplane/apply/kernel.js'
+import { wrapInNamespace, KernelError, type ConnectionTable } from '../../worker/dataplane/apply/kernel.js'
 import { CommandError, type CommandRunner } from '../../worker/dataplane/apply/command-runner.js'
 
 /**
@@ -110,7 +110,7 @@ const anyDevice = /^\d+: ([\w-]+)/
  * @param namespace the path of one of Docker's namespaces, or undefined for the host's.
  */
 async function removeVxlanDevices(runner: CommandRunner, namespace: string | undefined): Promise<void> {
-  const [command, args] = enter(namespace, 'ip', ['-o', 'link'])
+  const [command, args] = wrapInNamespace(namespace, 'ip', ['-o', 'link'])
   const links = await list(runner, command, ...args, 'show', 'type', 'vxlan')
   for (const name of captures(links, namespace === undefined ? dockerDevice : anyDevice))
     await runner.run(command, [...args, 'delete', name])

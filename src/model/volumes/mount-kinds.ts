@@ -46,12 +46,12 @@ function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
     (Mode?.Replicated?.Replicas ?? 1) > 1 &&
     TaskTemplate?.Placement?.MaxReplicas !== 1 &&
     Labels?.['skep.volume-copies'] === undefined &&
-    commonTargetsOf(spec).has(target)
+    getCommonTargets(spec).has(target)
   )
 }
 
 /** Cached, because it is needed for each mount of each task. A service in `e2e/attacks/users` has 5,000 mounts. */
-const commonTargetsOf = memoize(
+const getCommonTargets = memoize(
   (spec: ServiceSpec): ReadonlySet<string> =>
     new Set(listSpecMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
 )

@@ -119,7 +119,7 @@ const drainedCleanupMs = 200
 /** The parts that all networks share. Their plans have the same inputs. */
 const sharedParts = [gatewayNetworkId, hostPart]
 
-const meshPlanOf = memoize(planMesh)
+const getMeshPlan = memoize(planMesh)
 const withoutIpv6 = memoize((gateway: Gateway): Gateway => ({ ...gateway, subnets: [gateway.subnets[0]] }))
 
 const shareGatewayAddress = (a: LocalEndpoint, b: LocalEndpoint) =>
@@ -857,7 +857,7 @@ export class KernelDataPath implements DataPath {
     const isIncomplete = tables === undefined
     if (part === gatewayNetworkId) {
       const input = this.#meshInput()
-      return input && { ...meshPlanOf(input), isIncomplete }
+      return input && { ...getMeshPlan(input), isIncomplete }
     }
     const opened = this.#networks.get(part)
     if (opened === undefined) return undefined

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { clientTlsOptions, joinTlsOptions, privateKeyPem } from '../../../src/ca/index.js'
-import { remoteHost } from '../../../src/migrate/port.js'
+import { createHostClient } from '../../../src/migrate/port.js'
 import { epoch } from '../../../src/model/cluster/data-format.js'
 import type { HostPort } from '../../../src/node/cluster-port/addresses.js'
 import { managerPeer } from '../../../src/node/cluster-port/connect.js'
@@ -115,7 +115,7 @@ test("the migration's sockets withstand any input", { skip: needs('schedstat') }
   await fuzz(t, 'migration port', {
     ...target,
     attacks: streamAttacks(dialTls(port, clientTlsOptions(manager)), orders, 'no flood'),
-    serves: () => remoteHost(realEnv, manager, 'm1', port).step(step),
+    serves: () => createHostClient(realEnv, manager, 'm1', port).step(step),
   })
 
   const socketPath = join(directory, 'migration.sock')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { thumbprintOf } from '../../../src/features/https/manager/acme.js'
+import { computeThumbprint } from '../../../src/features/https/manager/acme.js'
 import { createRootCa } from '../../../src/ca/index.js'
 import { restrictedView } from '../../../src/manager/access/restricted-view.js'
 import { createRootRotationLoop } from '../../../src/manager/ca/root-rotation.js'
@@ -26,7 +26,7 @@ async function leader(t: TestContext) {
   const f = new Fixture({ parts: managerParts })
   const { env, store, control } = f
   const cluster = () => requireCluster(store.view)
-  const acme = new FakeAcme(env, 9 * hour, () => thumbprintOf(cluster().acmeKeyPem ?? ''))
+  const acme = new FakeAcme(env, 9 * hour, () => computeThumbprint(cluster().acmeKeyPem ?? ''))
   await f.addCluster({ rootCa: { ...createRootCa(env), lastForcedRotation: 0 } })
   const proxy = await f.addService(aSpec({ Name: 'proxy', Labels: { 'skep.http.proxy': 'true' } }))
   await f.write((tx) =>

@@ -15,7 +15,7 @@ import { findPathsWithData } from '../../../src/migrate/host/inventory.js'
 import { HostKeys } from '../../../src/migrate/host/keys.js'
 import { stageNode } from '../../../src/migrate/host/stage.js'
 import type { Inventory } from '../../../src/migrate/protocol.js'
-import { migrationCalls, migrationServer, remoteHost } from '../../../src/migrate/port.js'
+import { migrationCalls, createMigrationServer, createHostClient } from '../../../src/migrate/port.js'
 import { MigrationService } from '../../../src/migrate/service.js'
 import type { Files, IoEnv } from '../../../src/env/io.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -173,7 +173,7 @@ describe("the migration's port", () => {
     }).refresh()
     const address = { host: '127.0.0.1', port: ((servers[0] ?? assert.fail()).address() as AddressInfo).port }
     const callsAs = (caller: NodeCredentials, nodeId = 'w1') =>
-      remoteHost(env, { ...caller, rootPem: own.rootPem }, nodeId, address)
+      createHostClient(env, { ...caller, rootPem: own.rootPem }, nodeId, address)
     return { ...host, callsAs }
   }
   const cleanBy = (coordinatorId: string) =>
@@ -204,12 +204,12 @@ describe("the migration's port", () => {
 
   it('cannot choose the certificate that the swarm stores for it, or report impossible volumes', async (t) => {
     let inventory: Inventory = { ...anInventory(), certificatePem: 'x' }
-    const server = migrationServer(env, own, () => ({
+    const server = createMigrationServer(env, own, () => ({
       inventory: async () => inventory,
       step: async () => [],
     }))
     t.after(() => server.close())
-    const host = remoteHost(env, manager, 'w1', await server.listen({ host: '127.0.0.1', port: 0 }))
+    const host = createHostClient(env, manager, 'w1', await server.listen({ host: '127.0.0.1', port: 0 }))
     const ask = () => host.inventory({ goal: 'switch', unlockKeys: [], paths: [], tunnelPeers: [] })
     assert.deepEqual(
       parseCertificate((await ask()).certificatePem).der,

@@ -176,9 +176,9 @@ export function createBackupLoop(
           if (plan === undefined || tryKey(id, () => fingerprintPlan(plan)) !== basis) queue.forget(id)
           if (!queue.isRunning(id)) attempts.delete(id)
         }
-        const neededIn = memoize((tx: Tx) => new Set(listBackupPlans(tx, tryKey).map(({ id }) => id)))
+        const getNeededPlanIds = memoize((tx: Tx) => new Set(listBackupPlans(tx, tryKey).map(({ id }) => id)))
         const update = (tx: Tx, id: string) => {
-          const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), neededIn(tx).has(id)]
+          const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), getNeededPlanIds(tx).has(id)]
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })
           if (job !== undefined && !isNeeded && !queue.errors.isSuspect(id)) retire(tx, id)
           // A rebuild finds a replica's first backup only if the saved swarm has its service.

@@ -62,7 +62,7 @@ function findCommon<T>(
 }
 
 const readUsers = (view: View, labels: Labels) => readSecretUsers(view, getAuthSecret(labels) ?? '')
-const readList = (labels: Labels) => allowListIn(labels ?? {}) ?? []
+const readList = (labels: Labels) => readAllowList(labels ?? {}) ?? []
 
 /** Compares users by name, because each new hash has a new salt. They keep their newest passwords. */
 function admittedUsers(view: View, service: Service): Admitted<readonly string[] | string> | undefined {
@@ -112,7 +112,7 @@ export function listSatisfiedRules(view: View, service: Service): readonly strin
 }
 
 /** Cached, because a deployment reads the allow lists of all sites once for each of its own sites. */
-const allowListIn = memoize((labels: Readonly<Record<string, string>>) =>
+const readAllowList = memoize((labels: Readonly<Record<string, string>>) =>
   readValidLabel(labels, 'skep.http.allow'),
 )
 

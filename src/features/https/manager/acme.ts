@@ -72,7 +72,7 @@ export function isFinalRefusal(cause: unknown): cause is AcmeError {
 }
 
 /** Returns the thumbprint of an account's P-256 key (RFC 7638). */
-export const thumbprintOf = memoize((keyPem: string): string =>
+export const computeThumbprint = memoize((keyPem: string): string =>
   createHash('sha256')
     .update(JSON.stringify(publicJwk(parsePrivateKey(keyPem))))
     .digest('base64url'),

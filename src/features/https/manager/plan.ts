@@ -1,4 +1,4 @@
-import { thumbprintOf } from './acme.js'
+import { computeThumbprint } from './acme.js'
 import { backoffMs } from '../../../env/backoff.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
@@ -38,7 +38,7 @@ export function getAcmeSettings({
     directory: readValidLabel(Labels, 'skep.http.acme'),
     email: readValidLabel(Labels, 'skep.http.email'),
     checksNames: readValidLabel(Labels, 'skep.http.check') === 'on',
-    account: acmeKeyPem === undefined ? '' : thumbprintOf(acmeKeyPem),
+    account: acmeKeyPem === undefined ? '' : computeThumbprint(acmeKeyPem),
   }
 }
 

@@ -22,7 +22,7 @@ import {
 import { isPortless, servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
-import { thumbprintOf } from './acme.js'
+import { computeThumbprint } from './acme.js'
 import { listNodeAddresses, listTrustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
 import { listSatisfiedRules, siteUsers, getAllowList } from './access-rules.js'
 import { noBoundary } from '../../../env/error-boundary.js'
@@ -138,7 +138,7 @@ export function collectSites(view: View, tryKey = noBoundary): Sites {
     trusted: withoutNodes(listTrustedSubnets(view), nodes),
     protections: protections.slice(0, maxProtections),
     certificates: [...certificates].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
-    thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),
+    thumbprint: accountKeyPem === undefined ? '' : computeThumbprint(accountKeyPem),
   }
 }
 

@@ -1,4 +1,4 @@
-import { AcmeError, thumbprintOf, withAcmeSession } from './acme.js'
+import { AcmeError, computeThumbprint, withAcmeSession } from './acme.js'
 import { createHostCsr } from '../../../ca/csr.js'
 import { generateKey, parsePrivateKey, privateKeyPem } from '../../../ca/index.js'
 import { coversHost, parseSiteCertificate } from '../../../ca/site-certificate.js'
@@ -37,7 +37,7 @@ export const steps = { order, review, withdraw, remove }
 
 async function order(planned: StepContext): Promise<void> {
   const accountKeyPem = await accountKey(planned)
-  const account = thumbprintOf(accountKeyPem)
+  const account = computeThumbprint(accountKeyPem)
   const context = { ...planned, settings: { ...planned.settings, account } }
   const { env, store, host, settings } = context
   const problem = await awaitName(context, account)

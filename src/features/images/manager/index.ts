@@ -10,7 +10,7 @@ import { checkImageExists, pinningControl } from './pin-images.js'
 import { findImageWarnings, missingImage } from './problems.js'
 import { serveBlob, ImageSupply } from './supply.js'
 
-const supplyOf = memoize(
+const getSupply = memoize(
   (manager: ManagerContext) =>
     new ImageSupply(manager, { nodeId: manager.nodeId, images: getImageSource(manager) }),
 )
@@ -27,7 +27,7 @@ export const imagesOnManager: ManagerPart = {
       return { reply: null, output: await serveBlob(server, nodeIds, request, signal) }
     }),
     onLeader(requestImageCall, ({ key }, manager, caller) =>
-      repeatable(() => supplyOf(manager).request(requireNode(caller).nodeId, key)),
+      repeatable(() => getSupply(manager).request(requireNode(caller).nodeId, key)),
     ),
   ],
   admitService: checkImageExists,

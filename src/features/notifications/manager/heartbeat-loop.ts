@@ -1,7 +1,7 @@
 import type { Web } from '../../../env/web.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { findProblems } from '../../../manager/problems/index.js'
-import { leaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
+import { buildLeaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import { lookEveryMs, send } from './post.js'
@@ -55,7 +55,7 @@ export function createHeartbeatLoop(manager: ProblemSource, web: Web): LoopFacto
         // A swarm restored for a recovery drill must not send the original's heartbeat, which would hide its failure.
         if (awaitsTakeOver || env.monotonicMs() < dueAtMs || queue.isRunning(beat)) return
         const { open } = findProblems(
-          leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() }),
+          buildLeaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() }),
         )
         if (open.every(({ id }) => id === heartbeatProblemId))
           queue.run(beat, (signal) => call(heartbeat.url, signal))

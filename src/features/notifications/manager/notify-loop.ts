@@ -3,7 +3,7 @@ import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { isProgress } from '../../../manager/problems/deployments.js'
 import { findProblems } from '../../../manager/problems/index.js'
 import {
-  leaderFacts,
+  buildLeaderFacts,
   problemId,
   type Problem,
   type ProblemSource,
@@ -42,7 +42,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
     let unsent: Changes | undefined
 
     function lastingChanges({ announced, count }: NotifyState): Changes {
-      const facts = leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() })
+      const facts = buildLeaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() })
       const { open, acknowledged } = findProblems(facts)
       const present = new Set([...open, ...acknowledged].map(getTopic))
       const known = new Set(announced.map(({ topic }) => topic))

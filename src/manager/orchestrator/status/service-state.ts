@@ -73,7 +73,9 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
 }
 
 /** Caches each service's state, until the service or one of the inputs is another object. */
-const cacheOf = memoize((_service: Service, ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}))
+const getCacheEntry = memoize(
+  (_service: Service, ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}),
+)
 
 /**
  * Computes a service's state from the tasks that should be running. Older tasks only help to explain a delay.
@@ -87,7 +89,7 @@ export function computeServiceState(view: View, service: Service, nowMs: number)
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
   // The store keeps a list of several tasks until one of them changes, but builds a shorter list for each call.
   const tasksKey = tasks.length > 1 ? tasks : tasks[0]
-  const cache = cacheOf(service, tasksKey, view.nodes.list(), image, ...awaited)
+  const cache = getCacheEntry(service, tasksKey, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   if (cache.state === undefined || cache.state.state === 'failing') cache.state = computeState(view, facts)
   return cache.state

@@ -1,6 +1,6 @@
 import { formatBytes, formatCpus } from '../../../model/text/units.js'
 import { genericCount } from '../../policy/generic-resources.js'
-import { genericUse, type NodeInfo } from '../node-info.js'
+import { computeGenericUse, type NodeInfo } from '../node-info.js'
 import type { AffinityTarget, Requirements } from '../requirements.js'
 import type { Filter } from './filter.js'
 
@@ -27,7 +27,7 @@ export const resources: Filter = {
       )
       texts.push(`needs ${needs} of memory, has ${free} free of ${total}`)
     }
-    for (const { kind, total, free } of genericUse(state)) {
+    for (const { kind, total, free } of computeGenericUse(state)) {
       const count = generics.get(kind) ?? 0
       if (count > free) texts.push(`needs ${count} ${kind}, has ${free} free of ${total}`)
     }

@@ -114,7 +114,7 @@ export const namespacePath = (name: string): string => resolve('/run/netns', nam
 export const sysctlPath = (key: string): string => `/proc/sys/${key.replaceAll('.', '/')}`
 
 /** Returns the program and arguments that run a command in a namespace. */
-export function enter(
+export function wrapInNamespace(
   name: string | undefined,
   command: string,
   args: readonly string[],

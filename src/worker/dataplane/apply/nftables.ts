@@ -12,7 +12,7 @@ export const mainTable: NftTable = 'inet skep'
  * Splits nftables text into objects.
  * @param body sets, maps and chains, or a whole table as `nft list table` prints it.
  */
-export function nftObjects(body: string): Objects {
+export function parseNftObjects(body: string): Objects {
   const objects = new Map<string, string>()
   let header: string | undefined
   let lines: string[] = []
@@ -43,7 +43,7 @@ export class PlanParser {
     const known = new Map<string, Objects>()
     const objects = new Map<string, string>()
     for (const piece of body.split('\n}\n')) {
-      const parsed = this.#known.get(piece) ?? nftObjects(`${piece}\n}\n`)
+      const parsed = this.#known.get(piece) ?? parseNftObjects(`${piece}\n}\n`)
       known.set(piece, parsed)
       for (const [header, text] of parsed) objects.set(header, text)
     }
@@ -53,14 +53,14 @@ export class PlanParser {
 }
 
 /** Returns a script that replaces the whole table in one transaction. Existing connections are not affected. */
-export function replacingScript(desired: Objects, table = mainTable): string {
-  return `${removingScript(table)}${tableScript(desired, table)}`
+export function buildReplaceScript(desired: Objects, table = mainTable): string {
+  return `${buildRemoveScript(table)}${buildTableScript(desired, table)}`
 }
 
-export const tableScript = (objects: Objects, table: NftTable): string =>
+export const buildTableScript = (objects: Objects, table: NftTable): string =>
   `table ${table} {\n${[...objects.values()].join('')}}\n`
 
-export const removingScript = (table: NftTable): string => `table ${table}\ndelete table ${table}\n`
+export const buildRemoveScript = (table: NftTable): string => `table ${table}\ndelete table ${table}\n`
 
 /**
  * Returns a script that changes only the objects that differ, in one transaction. Reloading a whole table with a
@@ -68,7 +68,7 @@ export const removingScript = (table: NftTable): string => `table ${table}\ndele
  * @returns an empty string if nothing differs; undefined if an update is impossible, for example because a set's type
  * changed.
  */
-export function updatingScript(before: Objects, desired: Objects, table = mainTable): string | undefined {
+export function buildUpdateScript(before: Objects, desired: Objects, table = mainTable): string | undefined {
   const gone = [...before.keys()].filter((header) => !desired.has(header))
   const changed = [...desired].filter(([header, text]) => before.has(header) && before.get(header) !== text)
   const added = [...desired].filter(([header]) => !before.has(header))
@@ -130,7 +130,7 @@ const parseElements = (text: string): ReadonlySet<string> =>
   new Set(elementsPattern.exec(text)?.[1]?.split(/,\s/))
 
 /** Normalizes a listing by removing what varies between namespaces: the order of elements and the default timeouts. */
-export function comparable(listed: Objects): Objects {
+export function normalizeListing(listed: Objects): Objects {
   return new Map(
     [...listed].map(([header, text]) => {
       if (header.startsWith('ct timeout ')) return [header, header]

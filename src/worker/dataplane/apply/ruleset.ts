@@ -1,16 +1,16 @@
 import type { Logger } from '../../../env/log.js'
 import { errorText } from '../../../model/errors.js'
-import { enter } from './kernel.js'
+import { wrapInNamespace } from './kernel.js'
 import {
-  comparable,
+  normalizeListing,
   mainTable,
-  nftObjects,
+  parseNftObjects,
   listObjectDifferences,
   PlanParser,
-  removingScript,
-  replacingScript,
-  tableScript,
-  updatingScript,
+  buildRemoveScript,
+  buildReplaceScript,
+  buildTableScript,
+  buildUpdateScript,
   type Objects,
   type NftTable,
 } from './nftables.js'
@@ -72,7 +72,7 @@ export class Ruleset {
     if (this.#loaded === undefined) return []
     this.#expected ??= await this.#listElsewhere(this.#loaded.objects)
     if (this.#expected === undefined) return []
-    return listObjectDifferences(comparable(await this.#list()), this.#expected, this.#table)
+    return listObjectDifferences(normalizeListing(await this.#list()), this.#expected, this.#table)
   }
 
   /** Makes the next `load` replace the whole table. */
@@ -82,7 +82,7 @@ export class Ruleset {
 
   async remove(): Promise<void> {
     this.#loaded = undefined
-    await this.#nft(removingScript(this.#table))
+    await this.#nft(buildRemoveScript(this.#table))
   }
 
   /**
@@ -93,9 +93,9 @@ export class Ruleset {
     const loaded = this.#isInvalidated ? undefined : this.#loaded
     if (loaded?.body === body) return undefined
     const objects = this.#parser.parse(body)
-    const update = loaded && updatingScript(loaded.objects, objects, this.#table)
+    const update = loaded && buildUpdateScript(loaded.objects, objects, this.#table)
     this.#isInvalidated = true
-    return { ruleset: this, body, objects, script: update ?? replacingScript(objects, this.#table) }
+    return { ruleset: this, body, objects, script: update ?? buildReplaceScript(objects, this.#table) }
   }
 
   #setLoaded(body: string, objects: Objects): void {
@@ -112,8 +112,8 @@ export class Ruleset {
     if (objects.size === 0) return objects
     try {
       const args = ['--net', 'sh', '-c', `nft -f - && nft list table ${this.#table}`]
-      return comparable(
-        nftObjects(await this.#runner.run('unshare', args, tableScript(objects, this.#table))),
+      return normalizeListing(
+        parseNftObjects(await this.#runner.run('unshare', args, buildTableScript(objects, this.#table))),
       )
     } catch (error) {
       this.#log.warn(
@@ -127,8 +127,8 @@ export class Ruleset {
 
   async #list(): Promise<Objects> {
     try {
-      const [command, args] = enter(this.#name, 'nft', ['list', 'table', ...this.#table.split(' ')])
-      return nftObjects(await this.#runner.run(command, args))
+      const [command, args] = wrapInNamespace(this.#name, 'nft', ['list', 'table', ...this.#table.split(' ')])
+      return parseNftObjects(await this.#runner.run(command, args))
     } catch (error) {
       if (error instanceof CommandError && error.stderr.includes('No such file')) return new Map()
       throw error
@@ -136,7 +136,7 @@ export class Ruleset {
   }
 
   async #nft(script: string): Promise<void> {
-    await this.#runner.run(...enter(this.#name, 'nft', ['-f', '-']), script)
+    await this.#runner.run(...wrapInNamespace(this.#name, 'nft', ['-f', '-']), script)
     this.#transactions++
   }
 }

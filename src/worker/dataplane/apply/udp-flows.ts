@@ -2,7 +2,7 @@ import { isIpv6 } from '../addresses.js'
 import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
 import { isTranslated } from './connections.js'
-import { enter, type Kernel } from './kernel.js'
+import { wrapInNamespace, type Kernel } from './kernel.js'
 
 /**
  * Deletes the conntrack entries of UDP flows that started before a NAT rule was added. The kernel chooses a flow's NAT
@@ -54,7 +54,7 @@ export class UdpFlows {
   }
 
   async #ownAddresses(): Promise<ReadonlySet<string>> {
-    const listed = await this.#kernel.run(...enter(this.#name, 'ip', ['-o', 'addr', 'show']))
+    const listed = await this.#kernel.run(...wrapInNamespace(this.#name, 'ip', ['-o', 'addr', 'show']))
     return new Set(listed.match(/(?<= inet6? )[^\s/]+/g))
   }
 }

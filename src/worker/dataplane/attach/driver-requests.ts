@@ -29,7 +29,7 @@ export const CreateEndpoint = Type.Object({
   ),
 })
 export const Join = Type.Object({ ...endpoint, SandboxKey: Id })
-export const OfEndpoint = Type.Object(endpoint)
+export const EndpointRequest = Type.Object(endpoint)
 export const ProgramExternalConnectivity = Type.Object({ ...endpoint, Options })
 
 const Port = Type.Integer({ minimum: 0, maximum: 65535 })
@@ -48,7 +48,10 @@ export const PortBindings = Type.Array(DriverPortBinding)
  * Returns a function that validates a value from the engine. It throws `SwarmError` InvalidArgument if the value does
  * not match the schema.
  */
-export function checker<T extends Type.TSchema>(what: string, schema: T): (value: unknown) => Static<T> {
+export function createValidator<T extends Type.TSchema>(
+  what: string,
+  schema: T,
+): (value: unknown) => Static<T> {
   const shape = new Shape(schema)
   return (value) => {
     if (shape.validate(value)) return value

@@ -9,13 +9,13 @@ import { getNamespaceName, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import type { Kernel } from '../apply/kernel.js'
 import {
-  checker,
+  createValidator,
   CreateEndpoint,
   CreateNetwork,
   DeleteNetwork,
   GwAllocCheck,
   Join,
-  OfEndpoint,
+  EndpointRequest,
   PortBindings,
   ProgramExternalConnectivity,
   type DriverPortBinding,
@@ -321,14 +321,14 @@ const staticRoute = ({ destination, via }: ContainerRoute) =>
     ? { Destination: destination, RouteType: 1 }
     : { Destination: destination, RouteType: 0, NextHop: via }
 
-const checkCreateNetwork = checker('CreateNetwork', CreateNetwork)
-const checkGwAlloc = checker('GwAllocCheck', GwAllocCheck)
-const checkDeleteNetwork = checker('DeleteNetwork', DeleteNetwork)
-const checkCreateEndpoint = checker('CreateEndpoint', CreateEndpoint)
-const checkJoin = checker('Join', Join)
-const checkEndpoint = checker('request for an endpoint', OfEndpoint)
-const checkPublish = checker('ProgramExternalConnectivity', ProgramExternalConnectivity)
-const checkBindings = checker('port map', PortBindings)
+const checkCreateNetwork = createValidator('CreateNetwork', CreateNetwork)
+const checkGwAlloc = createValidator('GwAllocCheck', GwAllocCheck)
+const checkDeleteNetwork = createValidator('DeleteNetwork', DeleteNetwork)
+const checkCreateEndpoint = createValidator('CreateEndpoint', CreateEndpoint)
+const checkJoin = createValidator('Join', Join)
+const checkEndpoint = createValidator('request for an endpoint', EndpointRequest)
+const checkPublish = createValidator('ProgramExternalConnectivity', ProgramExternalConnectivity)
+const checkBindings = createValidator('port map', PortBindings)
 
 const asRecord = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? { ...value } : {}

@@ -66,7 +66,7 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   const getNetwork = ({ networkId }: LocalEndpoint) => input.networks.get(networkId) ?? []
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox).values()]
     .flatMap(([first, ...more]) =>
-      first ? sandboxOf(first, ...more, ...[first, ...more].flatMap(getNetwork)) : [],
+      first ? buildSandbox(first, ...more, ...[first, ...more].flatMap(getNetwork)) : [],
     )
     .filter(({ networkIds, hasEngineResolver }) => networkIds.length > 0 || !hasEngineResolver)
   const started = new Set(
@@ -80,7 +80,7 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
 }
 
 /** Builds a container's entry from its endpoints and their networks. The first endpoint is the cache's key. */
-const sandboxOf = memoize(
+const buildSandbox = memoize(
   (first: LocalEndpoint, ...more: readonly (LocalEndpoint | DataPathNetwork)[]): DnsSandbox => {
     const endpoints = [first, ...more.filter((item) => 'sandbox' in item)]
     const networks = more.filter((item) => 'vxlanId' in item).sort(bySearchOrder)

@@ -28,7 +28,7 @@ export function buildGatewayFirewall(
   published: readonly PublishedContainer[],
 ): readonly string[] {
   const isolated = gatewayEndpoints.filter((endpoint) => endpoint.isolated).map(({ device }) => `"${device}"`)
-  const targets = published.map((container) => targetsOf(container))
+  const targets = published.map((container) => listTargets(container))
   const acceptTargets = families.map(
     ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,
   )
@@ -108,7 +108,7 @@ export const tunnelFirewall = nftChain('sk_filter-tunnel', [
   'oifname "skwg*" drop',
 ])
 
-const targetsOf = memoize(({ gatewayEndpoint, ports }: PublishedContainer) =>
+const listTargets = memoize(({ gatewayEndpoint, ports }: PublishedContainer) =>
   byFamily(
     gatewayEndpoint.addresses.flatMap((address) =>
       ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),

@@ -38,7 +38,7 @@ export function listGatewayEndpoints(
       const isolated =
         settings.Internal ||
         (others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false))
-      return gatewayEndpointOf(
+      return buildGatewayEndpoint(
         endpoint,
         all.find(({ taskId }) => taskId !== undefined)?.taskId,
         isolated,
@@ -47,7 +47,7 @@ export function listGatewayEndpoints(
     })
 }
 
-const gatewayEndpointOf = memoize(
+const buildGatewayEndpoint = memoize(
   (
     endpoint: LocalEndpoint,
     taskId: string | undefined,

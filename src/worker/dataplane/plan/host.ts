@@ -10,7 +10,7 @@ import {
 import { getFamily } from './families.js'
 import { buildHostFirewall, tunnelFirewall } from './firewall.js'
 import { buildLoopbackRules } from './loopback.js'
-import { routeTo } from './mesh-nodes.js'
+import { buildRoute } from './mesh-nodes.js'
 import { listRouters, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
 import { buildPublishedRules, publishedUdp } from './published-rules.js'
@@ -45,7 +45,7 @@ export function planHost({
   if (gateway === undefined)
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
-  const translated = hostViewOf(ports, gateway)
+  const translated = buildHostView(ports, gateway)
   const owners = new Map(subnets.flatMap(({ router }) => buildOwnerEntries(device, [router])))
   // The host's entries are still right for a new container that has the same address and the same ports.
   for (const port of ports.filter(({ isHostMode }) => isHostMode))
@@ -64,7 +64,7 @@ export function planHost({
     // Servers such as PostgreSQL (`samenet`) derive their allow lists from the prefix length.
     addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixLength(subnet, gateway) })),
     routes: subnets.flatMap(({ subnet, router }) =>
-      splitSubnet(subnet).map((destination) => routeTo(destination, device, router)),
+      splitSubnet(subnet).map((destination) => buildRoute(destination, device, router)),
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), owners },
@@ -86,9 +86,9 @@ export const areSameForHost = (
   a: readonly PublishedPort[],
   b: readonly PublishedPort[],
   gateway: Gateway,
-): boolean => isDeepStrictEqual(hostViewOf(a, gateway), hostViewOf(b, gateway))
+): boolean => isDeepStrictEqual(buildHostView(a, gateway), buildHostView(b, gateway))
 
-const hostViewOf = memoize((ports: readonly PublishedPort[], gateway: Gateway) =>
+const buildHostView = memoize((ports: readonly PublishedPort[], gateway: Gateway) =>
   ports.map((port) => (port.isHostMode ? port : towardsRouter(port, gateway))),
 )
 

@@ -23,7 +23,9 @@ export function buildMeshRules(
   const here = (mesh?.tasks ?? []).filter(isLocalTask).map((task) => localTranslations(task))
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
   // The `Map` removes duplicate ports, because `nft` rejects a map with two values for one key.
-  const balancers = new Map(ports.filter(({ targets }) => targets.length > 0).map((port) => balancerOf(port)))
+  const balancers = new Map(
+    ports.filter(({ targets }) => targets.length > 0).map((port) => buildBalancer(port)),
+  )
   const timeouts = ports
     .filter(({ idleMs }) => idleMs !== undefined)
     .flatMap(({ protocol, idleMs }) =>
@@ -102,7 +104,7 @@ function secondaryRules(tasks: readonly MeshTask[], { subnets }: Gateway): reado
 }
 
 /** Returns a port's element of the map `sk_published`, and the chain that chooses a container. */
-const balancerOf = memoize(
+const buildBalancer = memoize(
   ({ protocol, port, targetPort, ownPorts, targets, balancing, idleMs, hidesClient }: PublishedPort) => {
     const name = `sk_to-${protocol}-${port}` as const
     const lines = families.flatMap(({ ip, nfproto, is }) =>

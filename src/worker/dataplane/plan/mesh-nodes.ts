@@ -68,7 +68,7 @@ export function buildMesh(
   const tasks = listMeshTasks(tables, ingress, gatewayEndpoints, ipv6)
   // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
   // That includes a task without a container, because the nodes already probe each other then.
-  const serves = [...ingress.endpoints.values()].some(({ nodeId }) => nodeId === self.id)
+  const hasLocalTask = [...ingress.endpoints.values()].some(({ nodeId }) => nodeId === self.id)
   return {
     self,
     network,
@@ -81,12 +81,12 @@ export function buildMesh(
       mac: nodeMac(self.index),
       mtu: computeMtu(network, underlay),
     },
-    peers: peersOf(
+    peers: listPeers(
       tables.nodes,
       self,
       usesTunnel(network, underlay),
       isIpv6(local),
-      serves ? undefined : joinNodeIds(...tables.networks.values()),
+      hasLocalTask ? undefined : joinNodeIds(...tables.networks.values()),
     ),
     tasks,
   }
@@ -96,15 +96,15 @@ export function buildMesh(
  * Returns this node's peers in the routing mesh.
  * @param contacts space-separated IDs of the nodes to include, or undefined for all nodes.
  */
-const peersOf = memoize(
+const listPeers = memoize(
   (
     nodes: NetworkTables['nodes'],
     self: DataPathNode,
     isInTunnel: boolean,
     isOverIpv6: boolean,
-    contacts: string | undefined,
+    peerIds: string | undefined,
   ): readonly MeshPeer[] => {
-    const ids = new Set(contacts?.split(' ') ?? nodes.keys())
+    const ids = new Set(peerIds?.split(' ') ?? nodes.keys())
     return (
       [...nodes.values()]
         .filter(({ id, simulated }) => id !== self.id && simulated !== true && ids.has(id))
@@ -134,11 +134,11 @@ function listMeshTasks(
     const idleMs =
       endpoint.serviceId === undefined ? undefined : services.get(endpoint.serviceId)?.options.idleMs
     const addresses = listMeshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
-    return taskOf(endpoint, addresses, node, gatewayEndpoint, idleMs)
+    return buildMeshTask(endpoint, addresses, node, gatewayEndpoint, idleMs)
   })
 }
 
-const taskOf = memoize(
+const buildMeshTask = memoize(
   (
     { id }: DataPathEndpoint,
     addresses: readonly string[],
@@ -168,10 +168,10 @@ export function buildMeshEntries(
         device: meshDevice,
         address: hostPrefix(address),
       })),
-      routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => routeTo(subnet, meshDevice)),
+      routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => buildRoute(subnet, meshDevice)),
     },
-    peerEntries(peers, ipv6),
-    ...tasks.filter((task) => !isLocalTask(task)).map((task) => taskEntries(task)),
+    buildPeerEntries(peers, ipv6),
+    ...tasks.filter((task) => !isLocalTask(task)).map((task) => buildTaskEntries(task)),
   ]
 }
 
@@ -180,7 +180,7 @@ const listAddresses = (index: number, ipv6: boolean) => [
   ...(ipv6 ? [nodeAddress6(index)] : []),
 ]
 
-const peerEntries = memoize((peers: readonly MeshPeer[], ipv6: boolean) => ({
+const buildPeerEntries = memoize((peers: readonly MeshPeer[], ipv6: boolean) => ({
   neighbours: peers.flatMap(({ index }) =>
     listAddresses(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
   ),
@@ -191,14 +191,14 @@ const peerEntries = memoize((peers: readonly MeshPeer[], ipv6: boolean) => ({
   })),
 }))
 
-const taskEntries = memoize(({ addresses, node: { index } }: MeshTask) => ({
+const buildTaskEntries = memoize(({ addresses, node: { index } }: MeshTask) => ({
   routes: addresses.map((address) =>
-    routeTo(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+    buildRoute(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
   ),
 }))
 
 /** Builds a route to `destination`, which is either a single address or a subnet. */
-export function routeTo(destination: string, device: string, via?: string): DesiredRoute {
+export function buildRoute(destination: string, device: string, via?: string): DesiredRoute {
   return {
     destination: destination.includes('/') ? destination : hostPrefix(destination),
     family: isIpv6(destination) ? 6 : 4,

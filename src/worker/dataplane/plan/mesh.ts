@@ -14,7 +14,7 @@ import { buildGatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
 import { buildMeshRules } from './mesh-filter.js'
 import { listGatewayEndpoints, type GatewayEndpoint } from './gateway-endpoints.js'
-import { isLocalTask, meshDevice, buildMeshEntries, buildMesh, routeTo } from './mesh-nodes.js'
+import { isLocalTask, meshDevice, buildMeshEntries, buildMesh, buildRoute } from './mesh-nodes.js'
 import { routing4, routing6 } from './overlay.js'
 import { hostModePorts, listIngressPorts, isPort, parseProtocol, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
@@ -53,7 +53,7 @@ export function hasIpv6Mesh(input: Pick<MeshInput, 'tables' | 'underlay' | 'gate
 }
 
 /** Computes and caches the intermediate results that `listPortsToReserve` and `planMesh` share. */
-const basisOf = memoize((input: MeshInput) => {
+const computeBasis = memoize((input: MeshInput) => {
   const { tables, silent, gateway } = input
   const gatewayEndpoints = listGatewayEndpoints(input.endpoints, input.networks, gateway)
   const ingress = findIngress(input)
@@ -73,7 +73,7 @@ const basisOf = memoize((input: MeshInput) => {
 
 /** Returns the ports that this node should reserve on the host: those in host mode, then those of the routing mesh. */
 export function listPortsToReserve(input: MeshInput): readonly PublishedPort[] {
-  const { gatewayEndpoints, ports } = basisOf(input)
+  const { gatewayEndpoints, ports } = computeBasis(input)
   return [...gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ports]
 }
 
@@ -85,11 +85,11 @@ function publishedContainers(
   return gatewayEndpoints.flatMap((endpoint) => {
     const task = ingress?.endpoints.get(endpoint.taskId ?? '')
     const service = ingress?.services.get(task?.serviceId ?? '')
-    return publishedOf(endpoint, service && (task?.ports ?? service.ports))
+    return buildPublishedContainer(endpoint, service && (task?.ports ?? service.ports))
   })
 }
 
-const publishedOf = memoize(
+const buildPublishedContainer = memoize(
   (
     gatewayEndpoint: GatewayEndpoint,
     ofMesh: DataPathService['ports'] | undefined,
@@ -109,7 +109,7 @@ const publishedOf = memoize(
 export function planMesh(input: MeshInput): DesiredNamespace {
   const { tables, gateway } = input
   const { device, mtu, subnets } = gateway
-  const { gatewayEndpoints, ingress, ipv6, ports } = basisOf(input)
+  const { gatewayEndpoints, ingress, ipv6, ports } = computeBasis(input)
   const published = publishedContainers(ingress, gatewayEndpoints)
   const mesh =
     tables === undefined ? undefined : buildMesh(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
@@ -132,7 +132,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     },
     addresses: subnets.map(({ router }) => ({ device: uplinkDevice, address: hostPrefix(router) })),
     routes: subnets.map(({ gateway: via }) => ({
-      ...routeTo(via, uplinkDevice, via),
+      ...buildRoute(via, uplinkDevice, via),
       destination: 'default',
     })),
     neighbours: subnets.map(({ gateway: address }) => ({ device: uplinkDevice, address, mac: hostMac })),
@@ -182,7 +182,7 @@ const endpointEntries = memoize(
     sysctls: { [`net.ipv4.neigh.${device}.proxy_delay`]: '0' },
     // With IPv6, a device responds to neighbour lookups only for its own addresses.
     addresses: subnets.slice(1).map(({ router }) => ({ device, address: hostPrefix(router) })),
-    routes: addresses.map((address) => routeTo(address, device)),
+    routes: addresses.map((address) => buildRoute(address, device)),
     neighbours: addresses.map((address) => ({ device, address, mac })),
   }),
 )

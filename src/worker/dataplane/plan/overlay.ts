@@ -7,7 +7,7 @@ import { isGone } from './balancing.js'
 import { buildBroadcastRules } from './broadcast.js'
 import { dropForgedSource } from './firewall.js'
 import { halfClosedSeconds } from './idle-timeout.js'
-import { routeTo, type MeshPeer } from './mesh-nodes.js'
+import { buildRoute, type MeshPeer } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { buildOverlayRules } from './overlay-rules.js'
@@ -56,7 +56,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
       ),
     ],
     routes: [
-      ...local.map(({ address, device }) => routeTo(address, device)),
+      ...local.map(({ address, device }) => buildRoute(address, device)),
       ...between.routes,
       ...(ipv6 ? ([4, 6] as const) : ([4] as const)).map((family) => ({
         destination: 'default',
@@ -172,7 +172,7 @@ function betweenNodes(
       endpoint.addresses
         .filter(usable)
         .map((address) =>
-          routeTo(address, overlayDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+          buildRoute(address, overlayDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
         ),
     ),
     neighbours: peers.flatMap(({ index }) =>

@@ -25,10 +25,10 @@ export function buildPublishedRules(
 ): string {
   const rules = ports.flatMap((port) => {
     const addresses = reserved.get(claimKey(port))
-    return addresses === undefined ? [] : rulesOf(port, addresses, gateway, hasTimeouts)
+    return addresses === undefined ? [] : buildPortRules(port, addresses, gateway, hasTimeouts)
   })
   const chains = [...groupBy(rules, ({ name }) => name).values()].flatMap(([first, ...others]) =>
-    first === undefined ? [] : chainsOf(first, ...others),
+    first === undefined ? [] : buildChains(first, ...others),
   )
   const translated = chains.flatMap(({ translate }) => translate)
   const refused = chains.flatMap(({ refuse }) => refuse)
@@ -41,7 +41,7 @@ export function buildPublishedRules(
   ].join('')
 }
 
-const rulesOf = memoize(
+const buildPortRules = memoize(
   (port: PublishedPort, reserved: ReservedAddresses, gateway: Gateway, hasTimeouts: boolean) => ({
     name: `${port.protocol}-${port.port}`,
     translate: translations(port, reserved, gateway, hasTimeouts),
@@ -53,13 +53,13 @@ const rulesOf = memoize(
 const chooseTimeout = ({ idleMs, protocol }: PublishedPort, ip: Family['ip'], hasTimeouts: boolean) =>
   idleTimeout(idleMs, protocol, ip) ?? (hasTimeouts ? halfClosedTimeout(protocol, ip) : undefined)
 
-type PortRules = ReturnType<typeof rulesOf>
+type PortRules = ReturnType<typeof buildPortRules>
 
 /**
  * Merges the rules for one protocol and port number into shared nftables chains. There can be several sets of rules,
  * because different containers can publish the same port on different host addresses.
  */
-const chainsOf = memoize((first: PortRules, ...others: readonly PortRules[]) => {
+const buildChains = memoize((first: PortRules, ...others: readonly PortRules[]) => {
   const buildChain = (prefix: string, kind: 'translate' | 'refuse') => {
     const name = `sk_${prefix}-${first.name}` as const
     const lines = [first, ...others].flatMap((rules) => rules[kind])

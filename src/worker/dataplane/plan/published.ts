@@ -181,12 +181,12 @@ const findAddresses = memoize(publishAddrsOfPorts)
 /** Returns the container's port to which a published port leads, or 0 if its release does not publish that port. */
 function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
   if (ports === undefined) return targetPort
-  const candidates = indexOf(ports).get(port) ?? []
+  const candidates = indexPorts(ports).get(port) ?? []
   return candidates.find(({ Protocol }) => parseProtocol(Protocol) === protocol)?.TargetPort ?? 0
 }
 
 /** Indexes a service's ports by number, because there may be thousands. */
-const indexOf = memoize((ports: DataPathService['ports']) =>
+const indexPorts = memoize((ports: DataPathService['ports']) =>
   groupBy(ports, ({ PublishedPort }) => PublishedPort),
 )
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { thumbprintOf } from '../../../../src/features/https/manager/acme.js'
+import { computeThumbprint } from '../../../../src/features/https/manager/acme.js'
 import { createCertificateLoop } from '../../../../src/features/https/manager/certificate-loop.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { getAcmeSettings } from '../../../../src/features/https/manager/plan.js'
@@ -24,7 +24,9 @@ const host = 'shop.test'
 async function leader(t: TestContext, lifetimeMs = 90 * day) {
   const f = new Fixture({ parts: [httpsOnManager] })
   const { env, store } = f
-  const acme = new FakeAcme(env, lifetimeMs, () => thumbprintOf(requireCluster(store.view).acmeKeyPem ?? ''))
+  const acme = new FakeAcme(env, lifetimeMs, () =>
+    computeThumbprint(requireCluster(store.view).acmeKeyPem ?? ''),
+  )
   await f.addCluster()
   const proxy = await f.addService(aSpec({ Name: 'proxy', Labels: { 'skep.http.proxy': 'true' } }))
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }

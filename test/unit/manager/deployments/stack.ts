@@ -12,7 +12,7 @@ import { hasAutoRollback } from '../../../../src/manager/deployments/service-ver
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { listDeployments } from '../../../../src/manager/policy/deployments.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
-import { leaderFacts } from '../../../../src/manager/problems/problem.js'
+import { buildLeaderFacts } from '../../../../src/manager/problems/problem.js'
 import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { ApiCaller } from '../../../../src/model/access/access.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
@@ -118,7 +118,8 @@ export async function openStack(
   }
   function problems() {
     const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
-    return findProblems(leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)).open
+    return findProblems(buildLeaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time))
+      .open
   }
   return {
     h,

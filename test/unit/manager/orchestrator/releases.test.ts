@@ -7,7 +7,7 @@ import { createDataSearchLoop } from '../../../../src/manager/data/search-loop.j
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
 import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import { awaitsFirstTask } from '../../../../src/manager/orchestrator/status/stage.js'
-import { leaderFacts } from '../../../../src/manager/problems/problem.js'
+import { buildLeaderFacts } from '../../../../src/manager/problems/problem.js'
 import { findServiceProblems } from '../../../../src/manager/problems/services.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { isRunning } from '../../../../src/model/tasks/task-predicates.js'
@@ -650,7 +650,7 @@ test('a start-first update in a full subnet waits with its reason', async (t) =>
   assert.deepEqual(s.serving(), old(2))
   assert.match(computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
   const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
-  const facts = leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)
+  const facts = buildLeaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)
   assert.match(
     findServiceProblems(facts, h.service(id))[0]?.remedies[0]?.text ?? '',
     /scale one of the services/,

@@ -8,7 +8,7 @@ import {
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
 import { formatOperation } from '../../../../src/worker/dataplane/netlink/entries.js'
-import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
+import { buildRoute } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
 import {
   emptyNamespace,
   type DesiredEntries,
@@ -37,7 +37,7 @@ const plan = (groups: readonly Group[], link = vxlan(1)): DesiredNamespace => ({
 const group = (address: string, device: string): Group => ({
   sysctls: { [`net.ipv4.conf.${device}.rp_filter`]: '2' },
   addresses: [{ device, address: '242.0.0.1/32' }],
-  routes: [routeTo(address, device)],
+  routes: [buildRoute(address, device)],
   neighbours: [{ device, address, mac: '02:42:00:00:00:01' }],
 })
 
@@ -126,7 +126,7 @@ test('a device is brought up before it gets an address or a route, and so is a n
     changesBetween(desiredEntries(plan([])), desiredEntries(desired)).add.flatMap((one) =>
       one.verb === 'bring up' ? one.device : [],
     )
-  assert.deepEqual(raised(plan([{ routes: [routeTo('242.0.0.2', 'skg1')] }])), ['skg1'])
+  assert.deepEqual(raised(plan([{ routes: [buildRoute('242.0.0.2', 'skg1')] }])), ['skg1'])
   assert.deepEqual(raised(plan([{ addresses: [{ device: 'skg2', address: '::1/128' }] }])), ['skg2'])
   assert.deepEqual(raised(plan([], vxlan(2))), ['skmesh'])
 })

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  comparable,
-  nftObjects,
+  normalizeListing,
+  parseNftObjects,
   listObjectDifferences,
-  replacingScript,
-  updatingScript,
+  buildReplaceScript,
+  buildUpdateScript,
 } from '../../../../src/worker/dataplane/apply/nftables.js'
 import { nftChain, nftMap } from '../../../../src/worker/dataplane/plan/nft.js'
 
@@ -13,14 +13,14 @@ const base = nftChain('sk_pre', ['type nat hook prerouting priority -100;', 'ip 
 const vips = (...elements: readonly string[]) => nftMap('sk_vips', 'ipv4_addr : verdict', elements)
 
 test('a change of one service replaces only its chain', () => {
-  const before = nftObjects(
+  const before = parseNftObjects(
     `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.11'])}${base}`,
   )
-  const after = nftObjects(
+  const after = parseNftObjects(
     `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.12'])}${base}`,
   )
   assert.equal(
-    updatingScript(before, after),
+    buildUpdateScript(before, after),
     `flush chain inet skep sk_svc-a
 table inet skep {
 chain sk_svc-a {
@@ -29,12 +29,12 @@ dnat ip to 10.0.2.12
 }
 `,
   )
-  assert.equal(updatingScript(after, after), '')
+  assert.equal(buildUpdateScript(after, after), '')
 })
 
 test('a removed service is deleted from the map before its chain is deleted', () => {
-  const before = nftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
-  const script = updatingScript(before, nftObjects(`${vips()}${base}`))
+  const before = parseNftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
+  const script = buildUpdateScript(before, parseNftObjects(`${vips()}${base}`))
   assert.match(
     script ?? '',
     /delete element inet skep sk_vips \{ 10.0.2.2 \}\n[^]*delete chain inet skep sk_svc-a\n$/,
@@ -43,12 +43,12 @@ test('a removed service is deleted from the map before its chain is deleted', ()
 
 test('a new service and a rule at the end of a chain delete nothing', () => {
   const [a, b] = ['10.0.2.2 : goto sk_svc-a', '10.0.2.3 : goto sk_svc-b']
-  const before = nftObjects(`${vips(a)}${nftChain('sk_svc-a', ['accept'])}`)
-  const after = nftObjects(
+  const before = parseNftObjects(`${vips(a)}${nftChain('sk_svc-a', ['accept'])}`)
+  const after = parseNftObjects(
     `${vips(b, a)}${nftChain('sk_svc-a', ['accept', 'drop'])}${nftChain('sk_svc-b', [])}`,
   )
   assert.equal(
-    updatingScript(before, after),
+    buildUpdateScript(before, after),
     `table inet skep {
 chain sk_svc-b {
 }
@@ -60,17 +60,22 @@ add rule inet skep sk_svc-a drop
 })
 
 test('an element whose value changes is deleted, then added', () => {
-  const [before, after] = [nftObjects(vips('10.0.2.2 : accept')), nftObjects(vips('10.0.2.2 : drop'))]
+  const [before, after] = [
+    parseNftObjects(vips('10.0.2.2 : accept')),
+    parseNftObjects(vips('10.0.2.2 : drop')),
+  ]
   assert.equal(
-    updatingScript(before, after),
+    buildUpdateScript(before, after),
     'delete element inet skep sk_vips { 10.0.2.2 }\nadd element inet skep sk_vips { 10.0.2.2 : drop }\n',
   )
 })
 
 test('listings of two namespaces may differ in the order of elements and in default timeouts', () => {
   const listing = (elements: string, policy: string) =>
-    comparable(
-      nftObjects(`set sk_a {\nelements = { ${elements} }\n}\nct timeout sk_b {\npolicy = { ${policy} }\n}\n`),
+    normalizeListing(
+      parseNftObjects(
+        `set sk_a {\nelements = { ${elements} }\n}\nct timeout sk_b {\npolicy = { ${policy} }\n}\n`,
+      ),
     )
   const expected = listing('1, 2,\n3', 'established : 5s')
   assert.deepEqual(listObjectDifferences(listing('3, 1,\n2', 'established : 5s, close : 1s'), expected), [])
@@ -80,14 +85,15 @@ test('listings of two namespaces may differ in the order of elements and in defa
 })
 
 test('a change that is impossible in place replaces the whole table', () => {
-  const before = nftObjects(base)
-  const after = nftObjects(base.replace('-100', '-105'))
-  assert.equal(updatingScript(before, after), undefined)
-  assert.match(replacingScript(after), /^table inet skep\ndelete table inet skep\ntable inet skep \{\n/)
+  const before = parseNftObjects(base)
+  const after = parseNftObjects(base.replace('-100', '-105'))
+  assert.equal(buildUpdateScript(before, after), undefined)
+  assert.match(buildReplaceScript(after), /^table inet skep\ndelete table inet skep\ntable inet skep \{\n/)
 })
 
 test('a difference names the individual rule', () => {
-  const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
+  const listing = (rule: string) =>
+    parseNftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
   assert.deepEqual(listObjectDifferences(listing('accept'), listing('drop')), [
     'missing nftables chain sk_svc-a: drop',
     'foreign nftables chain sk_svc-a: accept',
@@ -97,8 +103,8 @@ test('a difference names the individual rule', () => {
 })
 
 test('removed objects are emptied first, and chains are deleted before the objects that they may use', () => {
-  const before = nftObjects(`${vips()}ct timeout sk_t {\n}\n${nftChain('sk_a', [])}set sk_s {\n}\n`)
-  assert.deepEqual(updatingScript(before, new Map())?.trimEnd().split('\n'), [
+  const before = parseNftObjects(`${vips()}ct timeout sk_t {\n}\n${nftChain('sk_a', [])}set sk_s {\n}\n`)
+  assert.deepEqual(buildUpdateScript(before, new Map())?.trimEnd().split('\n'), [
     'flush map inet skep sk_vips',
     'flush chain inet skep sk_a',
     'flush set inet skep sk_s',
@@ -111,15 +117,17 @@ test('removed objects are emptied first, and chains are deleted before the objec
 
 test('a timeout object cannot change in place, even beside a chain that can', () => {
   const objects = (value: number) =>
-    nftObjects(`ct timeout sk_t {\npolicy = { close : ${value} }\n}\n${nftChain('sk_a', [`mark ${value}`])}`)
-  assert.equal(updatingScript(objects(1), objects(2)), undefined)
-  const matching = (type: string) => nftObjects(nftChain('sk_a', [`fib daddr type ${type} accept`]))
-  assert.match(updatingScript(matching('local'), matching('unicast')) ?? '', /^flush chain/)
+    parseNftObjects(
+      `ct timeout sk_t {\npolicy = { close : ${value} }\n}\n${nftChain('sk_a', [`mark ${value}`])}`,
+    )
+  assert.equal(buildUpdateScript(objects(1), objects(2)), undefined)
+  const matching = (type: string) => parseNftObjects(nftChain('sk_a', [`fib daddr type ${type} accept`]))
+  assert.match(buildUpdateScript(matching('local'), matching('unicast')) ?? '', /^flush chain/)
 })
 
 test('a difference names a missing chain, a foreign chain, and rules in another order', () => {
-  const actual = nftObjects(nftChain('sk_a', ['drop', 'accept']) + nftChain('sk_other', []))
-  const desired = nftObjects(nftChain('sk_a', ['accept', 'drop']) + nftChain('sk_b', []))
+  const actual = parseNftObjects(nftChain('sk_a', ['drop', 'accept']) + nftChain('sk_other', []))
+  const desired = parseNftObjects(nftChain('sk_a', ['accept', 'drop']) + nftChain('sk_b', []))
   assert.deepEqual(listObjectDifferences(actual, desired), [
     'changed nftables chain sk_a: another order',
     'missing nftables chain sk_b',

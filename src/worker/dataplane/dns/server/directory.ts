@@ -29,7 +29,7 @@ interface OwnNames {
 }
 
 /** Builds the DNS lookup tables for a zone. The result is cached, because zones are immutable. */
-export const directoryOf = memoize((zone: Zone): Directory => ({
+export const buildDirectory = memoize((zone: Zone): Directory => ({
   ...indexNames(zone),
   pointers: indexPointers(zone),
 }))

@@ -3,7 +3,7 @@ import type { Env } from '../../../../env/env.js'
 import { groupBy } from '../../../../env/group-by.js'
 import { memoize } from '../../../../env/memoize.js'
 import type { Zone } from '../config.js'
-import { directoryOf } from './directory.js'
+import { buildDirectory } from './directory.js'
 import type { DnsQuery } from './messages.js'
 
 /** The container that sends a query. */
@@ -53,7 +53,7 @@ export function resolve(
 
 function pointer(zones: readonly Zone[], name: string): Resolution {
   for (const zone of zones) {
-    const target = directoryOf(zone).pointers.get(name)
+    const target = buildDirectory(zone).pointers.get(name)
     if (target !== undefined) return [target]
   }
   return 'unknown'
@@ -70,7 +70,7 @@ function search(zones: readonly Zone[], taskId: string, name: string): Resolutio
   for (const [host, networkName] of readings(name)) {
     for (const zone of zones) {
       if (networkName !== undefined && networkName !== zone.name.toLowerCase()) continue
-      const { addresses, peerNames, ownNames } = directoryOf(zone)
+      const { addresses, peerNames, ownNames } = buildDirectory(zone)
       const own = ownNames.get(taskId)
       if (own?.names.has(host) === true) return own.addresses
       const found = addresses.get(peerNames.get(taskId)?.has(host) ? `tasks.${host}` : host)
