@@ -1,5 +1,5 @@
 import { listRequiredNodes } from '../model/placement/constraint.js'
-import { readsPath, buildReplicaIdentity } from '../model/volumes/local-volumes.js'
+import { isReadOnlyBind, buildReplicaIdentity } from '../model/volumes/local-volumes.js'
 import { listCommonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import type { DataNode } from '../model/volumes/service-data.js'
 import { getConstraints, getMounts } from '../compose/files/binds.js'
@@ -146,7 +146,7 @@ export function withoutDataPins(
     const { Name: serviceName = '', TaskTemplate: task } = spec
     const [nodeId] = isPinnedToHost(spec) ? listRequiredNodes(spec, ['node.id']) : []
     const mounts = listDeployedDataMounts(spec).filter(
-      (mount) => !readsPath(mount) && !shared.includes(mount.source),
+      (mount) => !isReadOnlyBind(mount) && !shared.includes(mount.source),
     )
     if (nodeId === undefined || mounts.length === 0) {
       specs.push(spec)

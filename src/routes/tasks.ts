@@ -13,7 +13,7 @@ import { hidesPause } from './convert/service.js'
 import { encodeTask } from './convert/task.js'
 import { sendList, sendObject } from './http/response.js'
 import { Filters } from '../model/filters.js'
-import { WholeLists } from './http/whole-list.js'
+import { ListResponseCache } from './http/whole-list.js'
 import { taskStates } from './schema/objects.js'
 import { taskOperations as operations } from './schema/services.js'
 import { streamLogs } from './services/logs.js'
@@ -23,7 +23,7 @@ const filterKeys = ['_up-to-date', 'desired-state', 'id', 'label', 'name', 'node
 
 /** Behaviour: moby daemon/cluster/tasks.go; moby/swarmkit manager/controlapi/task.go. */
 export function registerTaskRoutes(app: FastifyInstance, context: RouteContext): void {
-  const wholeLists = new WholeLists()
+  const listCache = new ListResponseCache()
 
   serve(app, operations.list, async (request, reply) => {
     const { view, clock } = await request.access.read()
@@ -31,7 +31,7 @@ export function registerTaskRoutes(app: FastifyInstance, context: RouteContext):
     if (filters.isEmpty) {
       // Task JSON embeds networks, so a change to either list must invalidate the cached response.
       const sources = [view.tasks.list(), view.networks.list()] as const
-      return wholeLists.send(reply, sources, () => selectTasks(view, filters), createEncoder(view))
+      return listCache.send(reply, sources, () => selectTasks(view, filters), createEncoder(view))
     }
     // For a discovery client, the view hides the labels that a task copies from its service. Filter by the service's.
     const getServiceLabels = (task: Task) => view.services.get(task.serviceId)?.spec.Labels

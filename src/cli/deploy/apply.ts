@@ -14,7 +14,7 @@ import { confirm } from '../ask.js'
 import { env } from '../env.js'
 import type { Output } from '../output.js'
 import { printEnding } from './ending.js'
-import { follow, type Followed, type Result } from './follow.js'
+import { follow, type FollowTarget, type Result } from './follow.js'
 import { ServiceDisplay } from './progress.js'
 import { type DeployTimeout, isInterruption, newRetries, OutOfTime } from './timeout.js'
 import { buildRegistryHeaders } from './registry-headers.js'
@@ -168,7 +168,7 @@ export async function applyStack(
 /** Shows a deployment's progress. After Ctrl+C, it says that the deployment continues, and lets the signal end `skep`. */
 async function followUntilInterrupted(
   api: DaemonClient,
-  followed: Followed,
+  followed: FollowTarget,
   timeout: DeployTimeout,
 ): Promise<Result> {
   const display = new ServiceDisplay(env, process.stdout, followed.services)
@@ -207,10 +207,10 @@ export function followService(
  */
 export async function followReplicas(
   api: DaemonClient,
-  changed: readonly (Followed | string)[],
+  changed: readonly (FollowTarget | string)[],
 ): Promise<number> {
   const deadline = newRetries(parseDurationMs(defaultTimeout))
-  const subjects = changed.map((service): Followed =>
+  const subjects = changed.map((service): FollowTarget =>
     typeof service === 'string' ? { name: service, services: [service], replicasOf: 'service' } : service,
   )
   return followAll(api, subjects, deadline, process.stdout)
@@ -218,7 +218,7 @@ export async function followReplicas(
 
 async function followAll(
   api: DaemonClient,
-  subjects: readonly Followed[],
+  subjects: readonly FollowTarget[],
   deadline: DeployTimeout,
   stdout: Output,
 ): Promise<number> {

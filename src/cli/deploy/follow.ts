@@ -9,7 +9,7 @@ import type { DeploymentProgress } from '../../routes/schema/progress.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
-export interface Followed {
+export interface FollowTarget {
   /** The stack, or a single service. */
   readonly name: string
   /** Absent for a single service. */
@@ -23,7 +23,7 @@ export interface Followed {
 }
 
 export interface Result {
-  readonly followed: Followed
+  readonly followed: FollowTarget
   /** `troubled` if the services run, but a problem of theirs still needs a person. */
   readonly outcome: 'converged' | 'failed' | 'troubled' | 'late'
   /** The last report. Its own outcome is `running` if the command has not waited for the verdict. */
@@ -42,7 +42,7 @@ const waitSeconds = { stream: 10, blocking: 1 }
  */
 export async function follow(
   api: Api,
-  followed: Followed,
+  followed: FollowTarget,
   timeout: DeployTimeout,
   display: ServiceDisplay,
 ): Promise<Result> {
@@ -107,7 +107,7 @@ function getOutcome({ outcome }: Report): Result['outcome'] {
 /** Sends one request. Yields a report for each step of a deployment, or a single report if there is no deployment. */
 async function* requestReports(
   api: Api,
-  { name: id, deploymentId, replicasOf }: Followed,
+  { name: id, deploymentId, replicasOf }: FollowTarget,
   { leftSeconds }: DeployTimeout,
 ): AsyncGenerator<Report> {
   const timeoutSeconds = Math.min(

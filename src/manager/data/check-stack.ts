@@ -10,7 +10,7 @@ import { wrongState } from '../../model/errors.js'
 import {
   isChosen,
   isTemplate,
-  readsPath,
+  isReadOnlyBind,
   volumeKey,
   type LocalMount,
   type VolumeName,
@@ -86,7 +86,7 @@ function listUses(view: View, services: readonly ServiceSpec[], dataNodes: reado
   const uses: Use[] = []
   for (const spec of services) {
     for (const mount of listDataMounts(spec)) {
-      if (isTemplate(mount) || readsPath(mount)) continue
+      if (isTemplate(mount) || isReadOnlyBind(mount)) continue
       const deployed = findReplicaService(view, spec.Name ?? '')
       const isFirstStart = isNewTo(deployed?.id, listCopies(view, mount))
       const dataNode = dataNodes.find(

@@ -9,7 +9,7 @@ import {
   parseServiceName,
   parseSlot,
   parseVolumeName,
-  readsPath,
+  isReadOnlyBind,
   replicaName,
   volumeKey,
   volumeOnNode,
@@ -253,7 +253,9 @@ function isAlreadyPlaced(view: View, { replica, mount, nodeId }: PlannedCopy): b
       return true
     }
   }
-  return readsPath(mount) && listCopiesToRead(view, replica, mount).some((copy) => copy.nodeId === nodeId)
+  return (
+    isReadOnlyBind(mount) && listCopiesToRead(view, replica, mount).some((copy) => copy.nodeId === nodeId)
+  )
 }
 
 /** Whether a copy may contain a service's writes. False if it was only planned by a deployment, or only read. */

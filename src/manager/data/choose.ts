@@ -4,7 +4,7 @@ import { fieldGroup } from '../../model/field-group.js'
 import {
   isCurrent,
   listTaskMounts,
-  readsPath,
+  isReadOnlyBind,
   replicaName,
   parseServiceName,
   volumeKey,
@@ -165,7 +165,7 @@ function awaitLeases(view: View, task: Task, locations: readonly DataLocation[])
 
 /** Returns what the node must find in each of the task's data mounts. */
 export function listExpectedData(view: View, task: Task, nodeId: string): NonNullable<TaskData['expected']> {
-  const mounts = listTaskDataMounts(view, task).filter((mount) => !readsPath(mount))
+  const mounts = listTaskDataMounts(view, task).filter((mount) => !isReadOnlyBind(mount))
   return mounts.map((mount) => {
     const copy = findCopy(view, mount, nodeId)
     const isFirstStart = !mount.isReadOnly && isNewTo(task.serviceId, copy === undefined ? [] : [copy])

@@ -6,7 +6,7 @@ import {
   isChosen,
   listTaskMounts,
   overlaps,
-  readsPath,
+  isReadOnlyBind,
   replicaName,
   parseServiceName,
   volumeKey,
@@ -239,7 +239,7 @@ function usesCopy(task: Task, copy: LocalVolume): boolean {
 
 /** Whether a mount gives access to the files of a copy. */
 export function exposes(mount: LocalMount, copy: VolumeName): boolean {
-  return volumeKey(mount) === volumeKey(copy) || (readsPath(mount) && overlaps(mount, copy))
+  return volumeKey(mount) === volumeKey(copy) || (isReadOnlyBind(mount) && overlaps(mount, copy))
 }
 
 /** Returns the first lock among these copies. */

@@ -7,7 +7,7 @@ import {
   isTemplate,
   isWithin,
   overlaps,
-  readsPath,
+  isReadOnlyBind,
   parseServiceName,
   parseSlot,
   replicaName,
@@ -62,7 +62,7 @@ function findDataLocation(view: View, task: Task, mount: LocalMount, hasOneCopy:
   const replica = replicaName(task)
   const own = findReplicaCopy(view, replica, key) ?? findFormerPath(view, task, mount)
   // A read-only bind mount follows the services that write there.
-  if (readsPath(mount)) {
+  if (isReadOnlyBind(mount)) {
     const shared = listCopiesToRead(view, task, mount)
     return { volume: mount, key, own, isShared: true, shared, isUnknown: false }
   }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   isChosen,
   listTaskMounts,
-  readsPath,
+  isReadOnlyBind,
   buildReplicaIdentity,
   parseServiceName,
   replicaName,
@@ -89,7 +89,7 @@ function isSuperseded(view: View, task: Task): boolean {
 function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const replica = replicaName(task)
   let known: LocalVolume | undefined
-  if (readsPath(mount)) {
+  if (isReadOnlyBind(mount)) {
     // A read-only bind mount joins the record of a writer, and never creates one.
     known = listCopiesToRead(tx, task, mount).find((copy) => copy.nodeId === nodeId)
     if (known === undefined) return

@@ -1,7 +1,7 @@
 import { mayComplete } from '../../model/stacks/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { hasCompleted, hasDialledPorts, findNewestTask } from '../../model/tasks/task-predicates.js'
+import { hasCompleted, receivesTraffic, findNewestTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { listGoodDeployments } from '../policy/deployments.js'
@@ -16,7 +16,7 @@ import { shouldRestart } from './restart-policy.js'
 export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, task: Task): boolean {
   if (!hasCompleted(task) || shouldRestart(task)) return false
   if (mustComplete(view, service)) return true
-  return mayComplete(task) && !hasDialledPorts(task) && !isAwaited(view, service, 'healthy')
+  return mayComplete(task) && !receivesTraffic(task) && !isAwaited(view, service, 'healthy')
 }
 
 /** Whether the service's release has run to completion, now or in an earlier deployment whose tasks may be gone. */

@@ -9,7 +9,7 @@ import {
   isDead,
   isDesired,
   isLive,
-  hasDialledPorts,
+  receivesTraffic,
   isPortless,
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
@@ -220,6 +220,6 @@ function predictDowntime(
   if (order === 'start-first') return 'none'
   if (order === 'stop-first') return 'temporary'
   // `judgeOverlap` chooses the order later. It allows start-first only for a server.
-  const mayBeServer = hasDialledPorts(old) || !isPortless(old)
+  const mayBeServer = receivesTraffic(old) || !isPortless(old)
   return mayBeServer ? 'if-memory-is-short' : 'temporary'
 }

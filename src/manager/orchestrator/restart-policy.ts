@@ -4,7 +4,7 @@ import { createdClusterMs, type Service, type Task, type TaskRestart } from '../
 import {
   endedByItself,
   hasCompleted,
-  hasDialledPorts,
+  receivesTraffic,
   hasFailed,
   hasHealthCheck,
   isAssigned,
@@ -63,7 +63,7 @@ const stableMs = 60_000
  * with 0, and has no port or route.
  */
 export function mayHaveCompletedRun(task: Task): boolean {
-  return hasCompleted(task) && !hasDialledPorts(task) && shouldRestart(task)
+  return hasCompleted(task) && !receivesTraffic(task) && shouldRestart(task)
 }
 
 /**

@@ -16,7 +16,7 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
  * The changes for a stopped service that starts with a new release. The user may have stopped it because its earlier
  * releases do damage. So no slot may restart with them, and an automatic rollback stops the service again.
  */
-export const withoutEarlierReleases: Patch<Service> = {
+export const forgetReleasesPatch: Patch<Service> = {
   wasStopped: true,
   good: undefined,
   slotReleases: undefined,

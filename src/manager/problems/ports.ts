@@ -2,7 +2,7 @@ import type { Service } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import { isSite } from '../../model/services/sites.js'
 import {
-  hasDialledPorts,
+  receivesTraffic,
   getPortFault,
   runsAsDesired,
   servesAsDesired,
@@ -37,7 +37,7 @@ export function findListeningProblems(
   const { id, spec, specVersion } = service
   const { Name: name } = spec
   const isHeld = isMidUpdate(service)
-  const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && hasDialledPorts(task))
+  const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && receivesTraffic(task))
   const faulty = tasks.filter((task) => getPortFault(task) !== undefined)
   const task = faulty.find((task) => !isHeld || servesAsDesired(task))
   // A site without a single good task has a problem of its own.

@@ -51,7 +51,7 @@ export class ClusterFacts {
   }
 
   /** Returns the IDs of the services whose required anti-affinity selects this service. */
-  excludedBy(service: Service): ReadonlySet<string> {
+  findExcludingServices(service: Service): ReadonlySet<string> {
     this.#excluding ??= new Set(
       this.view.services
         .list()

@@ -44,7 +44,7 @@ export class Leaf {
 }
 
 interface NodeClassKey {
-  readonly eligibility: number
+  readonly eligibilityVersion: number
   readonly leaf: Leaf | undefined
   readonly fullness: number
 }
@@ -94,7 +94,7 @@ export class NodeClass {
   #update(state: NodeInfo): void {
     const old = this.#entries.get(state)
     const fullness = this.#byReservation ? Math.floor(state.reservedFraction * fractionSteps) : state.active
-    if (old?.eligibility === state.eligibility) {
+    if (old?.eligibilityVersion === state.eligibilityVersion) {
       if (old.leaf === undefined || old.fullness === fullness) return
       old.leaf.remove(state, old.fullness)
       old.leaf.add(state, fullness)
@@ -110,7 +110,7 @@ export class NodeClass {
       ? this.#leafAt(branchPath(this.#requirements, state.node))
       : undefined
     leaf?.add(state, fullness)
-    this.#entries.set(state, { eligibility: state.eligibility, leaf, fullness })
+    this.#entries.set(state, { eligibilityVersion: state.eligibilityVersion, leaf, fullness })
   }
 
   #leafAt(path: readonly string[]): Leaf {

@@ -79,7 +79,7 @@ export class NodeInfo {
   /** The node's position in the order in which nodes were added. Breaks ties when ranking nodes. */
   readonly order: number
   /** Incremented when a node property that a filter may read changes. Changes to the node's load do not count. */
-  eligibility = 0
+  eligibilityVersion = 0
   removed = false
   freeNanoCpus = 0
   freeMemoryBytes = 0

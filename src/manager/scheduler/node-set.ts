@@ -63,7 +63,7 @@ export class NodeSet implements Neighbours {
     if (state === undefined) this.#addNode(node)
     else if (countsDifferently(state.node, node)) {
       state.node = node
-      state.eligibility++
+      state.eligibilityVersion++
       state.recount()
       this.#improved(state)
     } else state.node = node
@@ -79,7 +79,7 @@ export class NodeSet implements Neighbours {
     this.#nodes.delete(nodeId)
     this.#countKinds(state.node, undefined)
     state.removed = true
-    state.eligibility++
+    state.eligibilityVersion++
     this.#changed(state)
     // Retry pending tasks, because their "no suitable node" messages say how many nodes were rejected.
     this.improvements++
@@ -159,7 +159,7 @@ export class NodeSet implements Neighbours {
     this.#real += change(isRealNode)
     if (isDataPathInUse === this.isDataPathInUse && hasRealNodes === this.hasRealNodes) return
     for (const state of this.#nodes.values()) {
-      state.eligibility++
+      state.eligibilityVersion++
       this.#improved(state)
     }
   }

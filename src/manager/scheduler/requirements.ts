@@ -219,7 +219,7 @@ function parseAffinityRules(task: Task, facts: ClusterFacts, visibility: Visibil
       .map(({ selector, text }) => ({ services: facts.selected(selector), text }))
   const named = targets(antiAffinity, false)
   // Anti-affinity works both ways, so also avoid the services whose own rules exclude this one.
-  const excludedBy = service === undefined ? [] : facts.excludedBy(service)
+  const excludedBy = service === undefined ? [] : facts.findExcludingServices(service)
   const others: AffinityTarget[] = []
   for (const id of excludedBy) {
     if (named.some(({ services }) => services.has(id))) continue

@@ -1,5 +1,5 @@
 import { backupLabel, parseBackupRules, savesMount, type BackupRules } from './backups.js'
-import { isBelow, readsPath } from '../volumes/local-volumes.js'
+import { isBelow, isReadOnlyBind } from '../volumes/local-volumes.js'
 import { listDataMounts } from '../volumes/mount-kinds.js'
 import { isGlobal } from '../services/service-mode.js'
 import { badLabel, readLabel } from '../labels/index.js'
@@ -32,7 +32,7 @@ function checkPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): voi
       'skep.backup.before',
       `label skep.backup.before needs ${label}: name the mount that gets the dump, such as ${label}=/dumps, or set it to all if the service can start on the copy of all its files`,
     )
-  const mounts = listDataMounts(spec).filter((mount) => !readsPath(mount))
+  const mounts = listDataMounts(spec).filter((mount) => !isReadOnlyBind(mount))
   const unknown = readLabel(spec.Labels, label).find(
     (path) => path !== 'all' && !mounts.some(({ target }) => target === path),
   )

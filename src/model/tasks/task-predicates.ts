@@ -83,7 +83,7 @@ export function isServing(
   if (!isRunning(task) || task.status.isStopped) return false
   if (portWait === undefined) return true
   if (isMonitored(task)) {
-    if (mustListen(task) || hasDialledPorts(task)) return false
+    if (mustListen(task) || receivesTraffic(task)) return false
     if (isPortless(task)) return true
   }
   // A task that replaces one without open ports is not expected to open any.
@@ -101,7 +101,7 @@ export function awaitsPorts(task: Desired & Parameters<typeof isServing>[0]): bo
 }
 
 /** Whether a proxy or a published port sends connections to the task. */
-export function hasDialledPorts({
+export function receivesTraffic({
   endpoint,
   serviceAnnotations,
 }: Pick<Task, 'endpoint' | 'serviceAnnotations'>): boolean {

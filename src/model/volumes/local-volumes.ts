@@ -73,7 +73,7 @@ export function overlaps(a: VolumeName, b: VolumeName): boolean {
 }
 
 /** Whether a mount only reads a host path. Its task is placed with the service that writes to that path. */
-export function readsPath({ type, isReadOnly }: LocalMount): boolean {
+export function isReadOnlyBind({ type, isReadOnly }: LocalMount): boolean {
   return type === 'bind' && isReadOnly
 }
 

@@ -16,7 +16,7 @@ interface CacheEntry {
  * Caches the responses to unfiltered list requests, which are the most common ones. A response is encoded once, shared
  * by all clients until the list changes, and garbage-collected with that list.
  */
-export class WholeLists {
+export class ListResponseCache {
   readonly #kept = new WeakMap<readonly object[], CacheEntry>()
 
   /**

@@ -13,7 +13,7 @@ import type { View } from '../../store/store.js'
 import { encodeService, encodeServiceWithStatus, type ServiceStatus } from '../convert/service.js'
 import { sendList } from '../http/response.js'
 import { Filters } from '../../model/filters.js'
-import { WholeLists } from '../http/whole-list.js'
+import { ListResponseCache } from '../http/whole-list.js'
 import { parseStrictBoolean } from '../http/query.js'
 import type { serviceOperations } from '../schema/services.js'
 import type { RequestOf } from '../serve.js'
@@ -22,7 +22,7 @@ import { splitPair } from '../../model/text/key-value.js'
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime']
 const statusSince = '1.41'
-const wholeLists = new WholeLists()
+const listCache = new ListResponseCache()
 
 /** `GET /services`. Behaviour: moby daemon/cluster/services.go, GetServices. */
 export async function listServices(
@@ -35,7 +35,7 @@ export async function listServices(
   const stack = findStackFilter(filters)
   const services = stack === undefined ? view.services.list() : view.services.by('stack', stack)
   if (!withStatus && filters.isEmpty)
-    return wholeLists.send(reply, [services], () => selectServices(services, filters), encodeService)
+    return listCache.send(reply, [services], () => selectServices(services, filters), encodeService)
   const selected = selectServices(services, filters)
   if (!withStatus) return sendList(reply, selected, encodeService)
   return sendList(reply, selected, (service) => encodeWithStatus(service, view))

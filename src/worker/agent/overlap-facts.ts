@@ -1,4 +1,4 @@
-import { hasDialledPorts, isRunning } from '../../model/tasks/task-predicates.js'
+import { receivesTraffic, isRunning } from '../../model/tasks/task-predicates.js'
 import type { OverlapFacts, TaskMemory } from '../../wire/calls/overlap-call.js'
 import { measurable, type Meter } from '../executor/meter.js'
 import type { TaskManager } from './task-manager.js'
@@ -12,7 +12,7 @@ export async function collectOverlapFacts(
 ): Promise<OverlapFacts> {
   const old = managers.find((manager) => manager.task.id === taskId && isRunning(manager))
   const isServer =
-    old !== undefined && (hasDialledPorts(old.task) || ((await old.resolve()?.listensNow?.(signal)) ?? true))
+    old !== undefined && (receivesTraffic(old.task) || ((await old.resolve()?.listensNow?.(signal)) ?? true))
   const running = measurable(managers)
   const reading = await meter.measure(running)
   const tasks = managers.flatMap<TaskMemory>(({ task: { id }, lastMemoryBytes }) => {

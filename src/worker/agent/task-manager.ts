@@ -12,7 +12,7 @@ import { anonymousName } from '../../model/volumes/local-volumes.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
 import {
-  hasDialledPorts,
+  receivesTraffic,
   hasKeptVolume,
   isDesired,
   isMonitored,
@@ -230,7 +230,7 @@ export class TaskManager {
       this.#env.log.info({ task: this.#task.id }, 'someone started the container of a task that has ended')
     this.#revivals++
     // After `docker restart`, the container has a new network namespace, without our redirects.
-    if (this.#controller !== undefined && hasDialledPorts(this.#task)) {
+    if (this.#controller !== undefined && receivesTraffic(this.#task)) {
       this.#listening.stop()
       this.recheckListening()
     }
@@ -383,7 +383,7 @@ export class TaskManager {
       if (this.#isStopped && watchesContainer(step)) return await this.#awaitStart(signal)
       // If the container was not yet listening on a port, resume checking. An agent restart interrupts the check.
       const mayListenLater =
-        this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
+        this.#status.portWait !== undefined || (this.#isAdopted && receivesTraffic(this.#task))
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       if (step.action === 'wait') this.#timeHealth()

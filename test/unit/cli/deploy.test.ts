@@ -5,7 +5,7 @@ import { changeTexts } from '../../../src/cli/change-text.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { commit } from '../../../src/cli/deploy/apply.js'
 import { printEnding, type ReleaseFigures } from '../../../src/cli/deploy/ending.js'
-import { follow, type Followed } from '../../../src/cli/deploy/follow.js'
+import { follow, type FollowTarget } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { ServiceDisplay } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/progress-view.js'
@@ -55,7 +55,7 @@ process.env['TERM'] = 'xterm'
 /** Follows a deployment through these reports. Returns the lines of both outputs. */
 async function linesOf(
   reports: readonly unknown[],
-  { isTTY = false, visitors, ...more }: Partial<Followed & ReleaseFigures & { isTTY: boolean }> = {},
+  { isTTY = false, visitors, ...more }: Partial<FollowTarget & ReleaseFigures & { isTTY: boolean }> = {},
 ) {
   let text = ''
   const output = { isTTY, write: (written: string) => (text += written) }

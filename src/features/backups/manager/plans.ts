@@ -24,7 +24,7 @@ import {
   isBelow,
   listTaskMounts,
   parseVolumeName,
-  readsPath,
+  isReadOnlyBind,
   replicaName,
   buildReplicaIdentity,
   parseServiceName,
@@ -124,7 +124,7 @@ export function findMount(
 ): Mount | undefined {
   const task = buildReplicaIdentity(getReplicaVersion(view, service, replica), parseSlot(replica) ?? 0)
   const found = listTaskMounts(task).find(
-    (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
+    (mount) => volumeKey(mount) === volumeKey(volume) && !isReadOnlyBind(mount),
   )
   return found && task.spec.ContainerSpec?.Mounts?.[found.index]
 }

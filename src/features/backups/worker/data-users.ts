@@ -1,10 +1,10 @@
 import type { AssignedTask } from '../../../model/tasks/assigned-task.js'
-import { listTaskMounts, readsPath, volumeKey } from '../../../model/volumes/local-volumes.js'
+import { listTaskMounts, isReadOnlyBind, volumeKey } from '../../../model/volumes/local-volumes.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 
 /** Whether a task mounts one of these volumes, or writes to one of these paths. @param keys from `volumeKey`. */
 export function usesData(task: AssignedTask, keys: readonly string[]): boolean {
-  return listTaskMounts(task).some((mount) => !readsPath(mount) && keys.includes(volumeKey(mount)))
+  return listTaskMounts(task).some((mount) => !isReadOnlyBind(mount) && keys.includes(volumeKey(mount)))
 }
 
 export function listDataUsers(tasks: Iterable<TaskManager>, keys: readonly string[]): readonly TaskManager[] {

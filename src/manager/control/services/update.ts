@@ -19,7 +19,7 @@ import {
 import { isTaskDirty, isSameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
-import { stopService, withoutEarlierReleases } from '../../policy/stop-service.js'
+import { stopService, forgetReleasesPatch } from '../../policy/stop-service.js'
 import { listStoredData, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
@@ -154,7 +154,7 @@ function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: Revis
     ...job,
     isStopped: undefined,
     ...(previousSpecVersion !== service.previousSpecVersion && { wasStopped: undefined }),
-    ...(isNewRelease && isSwitchedOff(service) && withoutEarlierReleases),
+    ...(isNewRelease && isSwitchedOff(service) && forgetReleasesPatch),
     ...((isNewRelease || isJob(service.spec)) && { isComplete: undefined }),
   })
   renameContainers(tx, findService(tx, service.id), service.spec)

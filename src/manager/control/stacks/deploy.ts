@@ -18,7 +18,7 @@ import {
 } from '../../orchestrator/update/rollback-spec.js'
 import { listDeployments, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
-import { withoutEarlierReleases } from '../../policy/stop-service.js'
+import { forgetReleasesPatch } from '../../policy/stop-service.js'
 import { leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
@@ -97,7 +97,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
       removed.push(spec.Name)
     } else if (!isSwitchedOff(service)) {
       resumed.push(spec.Name)
-      tx.update('services', id, withoutEarlierReleases)
+      tx.update('services', id, forgetReleasesPatch)
     }
   }
 

@@ -5,7 +5,7 @@ import type { Service, Task } from '../../../model/objects.js'
 import { runsNoTasks } from '../../../model/services/releases.js'
 import {
   endedByItself,
-  hasDialledPorts,
+  receivesTraffic,
   isDesired,
   isMonitored,
   isRunning,
@@ -161,7 +161,7 @@ function isReachable(task: Task, { nodeOf }: SlotFacts): boolean {
   // If the node is not connected, the task may have ended unnoticed.
   if (nodeOf(task.nodeId)?.status.state !== 'ready') return false
   if (isServing(task)) return true
-  const shouldListen = hasDialledPorts(task) || mustListen(task)
+  const shouldListen = receivesTraffic(task) || mustListen(task)
   return !shouldListen
 }
 

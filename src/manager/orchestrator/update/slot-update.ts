@@ -3,7 +3,7 @@ import { createdClusterMs, type Predecessor, type Release, type Task } from '../
 import { isHeldBack, isUnproven } from '../../../model/services/releases.js'
 import {
   endedByItself,
-  hasDialledPorts,
+  receivesTraffic,
   hasHealthCheck,
   hasPlacementError,
   isLive,
@@ -107,7 +107,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 function describePredecessor(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
   // The node trusts the health check of such a task, and does not find out whether it listens.
-  const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !hasDialledPorts(task)
+  const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !receivesTraffic(task)
   if (isPortless(task) || isUnchecked) return undefined
   const { mainPort: port } = task.status
   return { kind: 'listening', ...(port !== undefined && { port }) }

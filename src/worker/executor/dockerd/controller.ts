@@ -12,7 +12,7 @@ import { anonymousVolumesAmong } from '../../../model/volumes/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { hasDialledPorts, isDesired, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
+import { receivesTraffic, isDesired, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import {
   buildContainerConfig,
   requireContainerSpec,
@@ -369,7 +369,7 @@ export class DockerController implements Controller {
     const { env, api, cache } = this.#host
     // Podman does not list an image's ports in its containers.
     const image = await cache.inspect(container.Config.Image, signal)
-    const isServer = hasDialledPorts(this.#task) || exposesPorts(image ?? container)
+    const isServer = receivesTraffic(this.#task) || exposesPorts(image ?? container)
     // The host's own sockets would be mistaken for those of the container.
     if (isServer && container.HostConfig?.NetworkMode === 'host') return false
     const check: EarlyCheck = {

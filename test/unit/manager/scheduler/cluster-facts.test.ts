@@ -47,11 +47,11 @@ test('anti-affinity holds in both directions, for services that come later too',
   const db = service('db')
   const web = service('web', awayFromDb)
   const { facts, note } = start(db)
-  const excludedBy = () => [...facts.excludedBy(db)]
-  assert.deepEqual(excludedBy(), [])
+  const findExcludingServices = () => [...facts.findExcludingServices(db)]
+  assert.deepEqual(findExcludingServices(), [])
   note(undefined, web)
-  assert.deepEqual(excludedBy(), ['id of web'])
-  assert.deepEqual([...facts.excludedBy(web)], [])
+  assert.deepEqual(findExcludingServices(), ['id of web'])
+  assert.deepEqual([...facts.findExcludingServices(web)], [])
   assert.equal(note(web, undefined), true, 'its nodes are free for the database')
-  assert.deepEqual(excludedBy(), [])
+  assert.deepEqual(findExcludingServices(), [])
 })
