@@ -27,8 +27,8 @@ export function createKeyCheck(operation: Operation) {
       throw invalidInput({ parameter }, 'unknown', 'would have no effect on this request: leave it out')
     access.key = getRequestKey(request)
     const isRepeat = await findEarlier(access)
-    // With `answered`, the handler builds the response to a repeat itself.
-    if (!isRepeat || operation.repeats === 'answered') return
+    // With `handled`, the handler builds the response to a repeat itself.
+    if (!isRepeat || operation.repeats === 'handled') return
     return replayResponse(operation, reply)
   }
 }
@@ -50,7 +50,7 @@ export async function handleKeyed(
     if (!mayHaveLostRace) throw error
     const isRepeat = await findEarlier(access)
     if (!isRepeat) throw error
-    if (operation.repeats === 'answered') return handle()
+    if (operation.repeats === 'handled') return handle()
     return replayResponse(operation, reply)
   }
 }

@@ -27,7 +27,7 @@ const maxVolumesInBasis = 1000
 interface Basis {
   /** The leader checks this one, in the transaction that removes the objects. */
   readonly objects: string
-  /** One for each copy of a volume that the plan deletes, so that a repeat can delete those that are left. */
+  /** An entry for each volume copy that the plan deletes, so that a repeated request can delete the remaining ones. */
   readonly volumes: readonly string[]
 }
 

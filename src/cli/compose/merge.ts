@@ -66,7 +66,7 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
 }
 
 /**
- * Keeps only the later subnets of a network. One that is repeated keeps its earlier settings, such as its gateway.
+ * Keeps only the later subnets of a network. A repeated subnet keeps its earlier settings, such as its gateway.
  * Behaviour: compose-go override/merge.go.
  */
 function mergeSubnets(earlier: readonly Value[], later: readonly Value[], path: Path): Value {

@@ -9,29 +9,34 @@ import type { DeploymentProgress } from '../../routes/schema/progress.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
+/** The deployment or service whose progress a command waits for. */
 export interface FollowTarget {
-  /** The stack, or a single service. */
+  /** The name of the stack, or of a single service. */
   readonly name: string
   /** Absent for a single service. */
   readonly deploymentId?: string
   readonly services: readonly string[]
   readonly isRollback?: boolean | undefined
-  /** Set if the command only stops, starts, restarts or scales, so any release will do. Says what kind `name` is. */
+  /**
+   * Set if the command only stops, starts, restarts or scales. It then waits for the replicas, whichever version they
+   * run. The value says whether `name` is a stack or a service.
+   */
   readonly replicasOf?: 'stack' | 'service'
-  /** The stage at which to stop following. By default, the verdict. The deployment continues either way. */
+  /** The stage at which to stop following. The default is the last one. The deployment itself continues. */
   readonly until?: Stage | undefined
 }
 
 export interface Result {
   readonly followed: FollowTarget
-  /** `troubled` if the services run, but a problem of theirs still needs a person. */
+  /** `troubled`: the services run, but have a problem that needs attention. `late`: the command timed out. */
   readonly outcome: 'converged' | 'failed' | 'troubled' | 'late'
-  /** The last report. Its own outcome is `running` if the command has not waited for the verdict. */
+  /** The last report. Its `outcome` is still `running` if the command stopped following early. */
   readonly report: Report
   /** A line for each canary of this deployment. */
   readonly canaries: readonly string[]
 }
 
+/** The report for a stack or service that no longer exists. Other reports use its empty lists as defaults. */
 const removed: Report = { outcome: 'failed', services: [], problems: [], warnings: [] }
 /** How long one request waits. Even a stream has a limit, because a connection to a dead host reports no error. */
 const waitSeconds = { stream: 10, blocking: 1 }
@@ -49,35 +54,39 @@ export async function follow(
   const { services, isRollback, until = 'watched' } = followed
   /** The services that this deployment has updated. Others may show the canary result of an earlier deployment. */
   const updated = new Set<string>()
-  let hasNamedProblem = false
-  let pendingCheck: NodeJS.Timeout | undefined
+  let hasPrintedProblem = false
+  let waitReasonTimer: NodeJS.Timeout | undefined
   // A daemon that stops may end its stream before the first line.
   let report: Report = { ...removed, outcome: 'running' }
-  const isFarEnough = ({ reached }: Report) =>
-    until !== 'watched' && reached !== undefined && stages.indexOf(reached) >= stages.indexOf(until)
-  const isOver = () => report.outcome !== 'running' || isFarEnough(report)
+  function canStopEarly({ reached }: Report): boolean {
+    // The last stage ends with an outcome, so only an earlier stage lets the command stop early.
+    if (until === 'watched' || reached === undefined) return false
+    return stages.indexOf(reached) >= stages.indexOf(until)
+  }
+  const isOver = () => report.outcome !== 'running' || canStopEarly(report)
 
   function show(): void {
-    const { outcome, reached, cause, awaited } = report
+    const { outcome, reached, cause, awaited: blockingProblem } = report
     const isWatching = reached === 'serving' && until === 'watched' && !isRollback
     if (report.services.length > 0) display.update(services, report, isWatching ? 'Watching for crashes' : '')
     for (const { serviceName, state } of report.services) if (state === 'updating') updated.add(serviceName)
-    if (outcome === 'running' && cause !== undefined) pendingCheck ??= setTimeout(namePendingCheck, quietMs)
-    if (awaited !== undefined && !hasNamedProblem) {
-      hasNamedProblem = true
-      console.error(`! ${awaited}; waiting`)
+    if (outcome === 'running' && cause !== undefined) waitReasonTimer ??= setTimeout(printWaitReason, quietMs)
+    if (blockingProblem !== undefined && !hasPrintedProblem) {
+      hasPrintedProblem = true
+      console.error(`! ${blockingProblem}; waiting`)
     }
   }
 
-  function namePendingCheck(): void {
+  function printWaitReason(): void {
     if (report.cause !== undefined)
       console.error(`! ${report.cause.serviceName}: ${report.cause.text}; waiting`)
   }
 
   async function receive(): Promise<Report> {
-    for await (report of requestReports(api, followed, timeout)) {
+    for await (const next of requestReports(api, followed, timeout)) {
+      report = next
       show()
-      if (isFarEnough(report)) break
+      if (canStopEarly(report)) break
     }
     return report
   }
@@ -88,7 +97,7 @@ export async function follow(
       report = latest ?? removed
     } while (!isOver() && !timeout.isOver)
   } finally {
-    clearTimeout(pendingCheck)
+    clearTimeout(waitReasonTimer)
   }
 
   const canaries: string[] = []
@@ -99,8 +108,9 @@ export async function follow(
 }
 
 function getOutcome({ outcome }: Report): Result['outcome'] {
+  // The command stopped early, at the stage that the user asked for.
   if (outcome === 'running') return 'converged'
-  // A newer daemon may know more outcomes.
+  // Unknown outcomes, which a newer daemon may send, count as failures.
   return outcome === 'converged' || outcome === 'troubled' ? outcome : 'failed'
 }
 

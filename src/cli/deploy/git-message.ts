@@ -9,10 +9,10 @@ import { userDirectory } from '../../client/user-directory.js'
 const timeoutMs = 5000
 
 async function git(cwd: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<string> {
-  // A partial clone would fetch a missing object, with the transport that its settings name.
+  // Forbid fetching. A partial clone fetches missing objects on demand, with a command that its config can choose.
   const env = { ...process.env, GIT_NO_LAZY_FETCH: '1', GIT_ALLOW_PROTOCOL: 'none', ...variables }
-  const line = ['--no-optional-locks', '-c', 'core.fsmonitor=false', ...args]
-  const { stdout } = await promisify(execFile)('git', line, { cwd, env, timeout: timeoutMs })
+  const allArgs = ['--no-optional-locks', '-c', 'core.fsmonitor=false', ...args]
+  const { stdout } = await promisify(execFile)('git', allArgs, { cwd, env, timeout: timeoutMs })
   return stdout.trim()
 }
 
@@ -30,33 +30,35 @@ export async function readGitMessage(directory: string): Promise<string | undefi
 }
 
 /**
- * Whether tracked files differ from the commit. No flag keeps `git status` from running the repository's filters, so it
- * gets an empty repository that borrows the index and the objects.
+ * Whether tracked files differ from the commit. `git status` has no flag that disables the repository's filters. So it
+ * runs in a temporary repository without a config, which points to the real one's index and objects.
  */
 async function hasChanges(directory: string): Promise<boolean> {
   const paths = ['--show-toplevel', '--git-path', 'index', '--git-path', 'objects']
-  const facts = await git(directory, ['rev-parse', ...paths, 'HEAD'])
-  const [top = '', index = '', objects = '', commit = ''] = facts.split('\n')
-  const empty = mkdtempSync(join(userDirectory(), 'git-'))
+  const output = await git(directory, ['rev-parse', ...paths, 'HEAD'])
+  const [top = '', index = '', objects = '', commit = ''] = output.split('\n')
+  const tempRepository = mkdtempSync(join(userDirectory(), 'git-'))
   try {
-    mkdirSync(join(empty, 'refs'))
-    writeFileSync(join(empty, 'HEAD'), commit)
+    mkdirSync(join(tempRepository, 'refs'))
+    writeFileSync(join(tempRepository, 'HEAD'), commit)
     const flags = ['--porcelain', '--untracked-files=no', '--ignore-submodules=dirty', '--no-renames']
     const changes = await git(directory, ['-c', 'core.fileMode=false', 'status', ...flags, '.'], {
-      GIT_DIR: empty,
+      GIT_DIR: tempRepository,
       GIT_WORK_TREE: top,
       GIT_INDEX_FILE: resolve(directory, index),
       GIT_OBJECT_DIRECTORY: resolve(directory, objects),
     })
     return changes !== ''
   } finally {
-    rmSync(empty, { recursive: true })
+    rmSync(tempRepository, { recursive: true })
   }
 }
 
 /**
- * Returns the commit in a message from `readGitMessage`, if the directory's history lacks it. Returns undefined for a shallow
- * clone, whose history is incomplete anyway.
+ * Checks that the commit in `message` is an ancestor of the directory's HEAD. Skips shallow clones, whose history is
+ * incomplete.
+ * @param message an earlier result of `readGitMessage`.
+ * @returns the commit's hash if it is not an ancestor.
  */
 export async function findMissingCommit(directory: string, message = ''): Promise<string | undefined> {
   const [, commit] = /^([\da-f]{7,})(?:-dirty)? /.exec(message) ?? []

@@ -3,7 +3,10 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { readFrames } from '../../client/multiplexed.js'
 import { unescaped } from '../output.js'
 
-/** Where a command's output goes. A terminal's output has no frames, and its input is raw. */
+/**
+ * Where a command's stdout goes. Use `terminal` if the command has a TTY: Docker then sends raw output instead of
+ * multiplexing stdout and stderr.
+ */
 export type Destination = NodeJS.WriteStream | 'terminal'
 
 /** Opens the connection to a command in a container. @throws the errors of `DaemonClient`. */
@@ -16,15 +19,25 @@ export async function hijack(api: DaemonClient, path: string, json?: object): Pr
   return hijacked
 }
 
-/** Writes bytes without escaping them. It never rejects, because `handleOutputErrors` reports a failed write. */
+/**
+ * Writes bytes unchanged, whereas `skep` normally escapes control characters in its output. Never rejects, because
+ * `handleOutputErrors` reports a failed write.
+ */
 export function writeExactly(out: Writable, data: Buffer): Promise<unknown> {
   return new Promise((resolve) => unescaped(out).write(data, resolve))
 }
 
 interface RelayHooks {
-  /** Gives the command's terminal the size of ours. */
+  /** Resizes the command's TTY to match the user's terminal. */
   readonly resize: () => Promise<unknown>
   readonly write: typeof writeExactly
+}
+
+interface RelayResult {
+  /** Whether the output ended with an error, such as a reset connection. */
+  readonly isBroken: boolean
+  /** Whether the output ended when only a part of stdin had been sent. */
+  readonly hasInputLeft: boolean
 }
 
 /** Connects the input and output of this process to a command, until its output ends. */
@@ -32,7 +45,7 @@ export async function relay(
   connection: Duplex,
   out: Destination,
   { resize, write }: RelayHooks,
-): Promise<{ readonly isBroken: boolean; readonly hasInputLeft: boolean }> {
+): Promise<RelayResult> {
   const { stdin } = process
   if (out === 'terminal') {
     stdin.setRawMode(true)
@@ -45,10 +58,13 @@ export async function relay(
     })
   }
   async function print(chunks: AsyncIterable<Buffer>): Promise<void> {
-    if (out === 'terminal') for await (const data of chunks) await write(process.stdout, data)
-    else
-      for await (const frames of readFrames(chunks))
-        for (const { stream, data } of frames) await write(stream === 1 ? out : process.stderr, data)
+    if (out === 'terminal') {
+      for await (const data of chunks) await write(process.stdout, data)
+      return
+    }
+    for await (const frames of readFrames(chunks)) {
+      for (const { stream, data } of frames) await write(stream === 1 ? out : process.stderr, data)
+    }
   }
   stdin.pipe(connection)
   const [{ status }] = await Promise.allSettled([print(connection)])

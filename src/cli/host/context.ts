@@ -14,22 +14,29 @@ export interface SshContext extends KnownManager {
   readonly swarmId: string
 }
 
-/** Older docker CLIs refuse a path, so the URL has none if skepd serves Docker's socket. */
+/**
+ * Returns the `ssh://` URL for a Docker context. It omits the socket's path if skepd serves Docker's default socket,
+ * because older docker CLIs reject a URL with a path.
+ */
 export const formatContextUrl = (destination: string, servesSocket: boolean): string =>
   `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
 
 export const fetchNodeId = async (api: DaemonClient): Promise<string> => (await readNodeInfo(api)).NodeID
 
-/** Finds the node of a context, also if that node is dead. Returns undefined unless the context uses SSH. */
+/** Finds the node that a context points to, even if that node is down. Returns undefined unless the context uses SSH. */
 export async function examineContext(name: string | undefined): Promise<SshContext | undefined> {
   if (name === undefined) return undefined
   const { url, swarm } = readContextHosts(name, process.env)
   if (!url.startsWith('ssh:')) return undefined
   const api = new DaemonClient(endpointOfContext(name, process.env))
-  const responding = await fetchNodeId(api)
-  const nodeId =
-    api.url === url ? responding : swarm?.managers.find((manager) => isSameHost(manager.url, url))?.nodeId
-  return nodeId === undefined ? undefined : { name, url, nodeId, swarmId: (await call(api, 'GET /swarm')).ID }
+  let nodeId: string | undefined = await fetchNodeId(api)
+  if (api.url !== url) {
+    // The client has fallen back to another manager, so look the context's host up in the saved list.
+    nodeId = swarm?.managers.find((manager) => isSameHost(manager.url, url))?.nodeId
+  }
+  if (nodeId === undefined) return undefined
+  const { ID: swarmId } = await call(api, 'GET /swarm')
+  return { name, url, nodeId, swarmId }
 }
 
 /** Saves a context with its swarm's ID, and the managers that `skep` tries if the context's own host is dead. */

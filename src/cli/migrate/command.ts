@@ -26,12 +26,12 @@ once, on its node. Run it as root on a manager, with Skep installed on all hosts
 
 This command is experimental, so back up your data first.
 
-It first shows what will happen, and asks. The hosts then continue even without this command. After a crash or a lost
-terminal, the same command shows the progress again.`,
+It first shows what will happen, and asks for confirmation. The migration then continues even if this command ends. To
+see its progress again, run the same command.`,
   )
   .option('--dry-run', 'Only show what would happen. Exit with 1 if there are obstacles', false)
   .addOption(new Option('--undo', "Return to Docker's swarm mode").default(false).conflicts('finish'))
-  .option('--finish', "Delete Docker's saved swarm, and with it the way back", false)
+  .option('--finish', "Delete Docker's saved swarm, after which --undo is impossible", false)
   .option(
     '--skip <HOST>',
     'Continue without a host that will never start again. Can be repeated',
@@ -54,21 +54,24 @@ terminal, the same command shows the progress again.`,
     const { progress } = await readStatusAndUnlock(keyFile)
     // If the requested operation is already running, follow its progress instead of starting over. If the user asks for
     // the migration to Skep (`switch`) and it has already finished, just show its result.
-    const continues = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
+    const isResuming = progress?.goal === goal && (goal === 'switch' || !progress.isDone)
+    if (isResuming && dryRun && goal === 'switch')
+      throw new Error('the switch has begun: "skep migrate" shows it')
+
     let report: MigrationReport | undefined
-    if (!continues || (dryRun && goal !== 'switch')) {
+    if (!isResuming || dryRun) {
       report = (await call('/check', request)) as MigrationReport
       print(formatReport(report))
-      if (dryRun || report.obstacles.length > 0) return conclude(report, format)
+      if (dryRun || report.obstacles.length > 0) return printCheckResult(report, format)
       if (!yes) await confirm(goalTexts[goal].question)
       print('')
-    } else if (dryRun) throw new Error('the switch has begun: "skep migrate" shows it')
-    if (!continues || !progress.isDone) {
-      // The start checks again, and may find obstacles that are new.
+    }
+    if (!isResuming || !progress.isDone) {
+      // `/start` repeats the checks, because an obstacle may have appeared in the meantime.
       const recheck = (await call('/start', request)) as MigrationReport | null
       if (recheck !== null && recheck.obstacles.length > 0) {
         print(formatReport(recheck))
-        return conclude(recheck, format)
+        return printCheckResult(recheck, format)
       }
     }
     process.once('SIGINT', () => {
@@ -87,7 +90,7 @@ terminal, the same command shows the progress again.`,
   })
 
 /** Prints the result and sets the exit code when the command stops after its checks, without changing anything. */
-function conclude(report: MigrationReport, format: string): void {
+function printCheckResult(report: MigrationReport, format: string): void {
   const hasObstacles = report.obstacles.length > 0
   const text = hasObstacles ? 'Nothing has changed. Remove the obstacles first.' : 'No obstacles.'
   printAs(format, report, `\n${text}`)

@@ -83,7 +83,7 @@ export function updateFile(
   tx.update(`${kind}s`, file.id, { spec: replaceLabels(file.spec, spec) })
 }
 
-/** Whether an update brings new content from the stack that owns the object. One without data changes only labels. */
+/** Whether an update brings new content from the stack that owns the object. Without data, it changes only labels. */
 function isEditByStack(file: Secret | Config, next: SecretSpec): boolean {
   const stack = getStackName(file)
   if (stack === undefined || stack !== getStackName({ spec: next }) || next.Name !== file.spec.Name)

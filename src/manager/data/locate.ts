@@ -69,7 +69,7 @@ export function locate(
   const isOld = !isIntact && facts?.marker?.oldSinceMs !== undefined
   const lastUsedMs = Math.max(recorded.atMs, isIntact ? (facts.marker?.atMs ?? 0) : 0)
 
-  // A directory with the recorded marker's ID is a copy of the same data. One with another ID has other data.
+  // A directory with the recorded marker's ID is a copy of the same data. Another ID means other data.
   const newer = listNewerDirectories(view, copy, responses, lastUsedMs)
   const sameData = newer.filter(({ marker }) => marker.id === recorded.id)
   const successor = sameData.find((directory) => isOld || replacesOriginal(view, copy, directory))

@@ -32,7 +32,7 @@ export function createDataSearchLoop(inspect: InspectData): LoopFactory {
     /** The IDs of the nodes that did not respond to their last question. */
     const silentNodes = new Set<string>()
 
-    /** Queries a node. One that did not respond last time gets a short timeout, so that it delays no other search. */
+    /** Queries a node. If it did not respond last time, it gets a short timeout, so that it delays no other search. */
     const ask: InspectData = (node, volumes) => {
       const response = inspect(node, volumes).then((facts) => {
         if (facts === undefined) silentNodes.add(node.id)

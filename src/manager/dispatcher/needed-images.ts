@@ -5,8 +5,9 @@ import { setPresence } from '../policy/local-images.js'
 import { listRecentSpecs } from '../policy/revisions.js'
 
 /**
- * Returns those of `names` that a service runs or would roll back to. A node learns of no image that it does not name.
- * @param names in the form of `imageKey`, or the digests of stored images.
+ * Returns which of a node's images a service still runs or could roll back to. The node sends its list, instead of
+ * getting all needed images, so that it cannot learn the names of other images.
+ * @param names image references normalized by `imageKey`, or the digests of images that the swarm stores itself.
  */
 export function listNeededImages(view: View, names: readonly string[]): string[] {
   const needed = new Set(
@@ -18,7 +19,7 @@ export function listNeededImages(view: View, names: readonly string[]): string[]
   return names.filter((name) => needed.has(name))
 }
 
-/** Records that a storage node has deleted images for `skep prune`. */
+/** Records that `skep prune` has deleted a node's stored copies of these images. */
 export function recordPruned(tx: Tx, nodeId: string, digests: readonly string[]): void {
   for (const digest of digests) {
     if (tx.localImages.get(digest)?.storedOn.includes(nodeId) !== true) continue

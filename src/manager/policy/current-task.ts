@@ -57,7 +57,7 @@ export function findSuccessorRelease(view: View, task: Task): Release | undefine
 }
 
 /**
- * Whether the task's process may have run. One that is prepared and told to run counts, because its node may be lost
+ * Whether the task's process may have run. A task that is prepared and told to run counts, because its node may be lost
  * before it reports the start.
  */
 export function mayHaveStarted({ desiredState, status: { state, failure, data } }: Task): boolean {

@@ -13,8 +13,9 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
 }
 
 /**
- * The changes for a stopped service that starts with a new release. The user may have stopped it because its earlier
- * releases do damage. So no slot may restart with them, and an automatic rollback stops the service again.
+ * The patch for a stopped service that is started with a new spec (a release). The user may have stopped the service
+ * because its earlier releases were harmful, so Skep forgets them: no task restarts with one, and an automatic rollback
+ * stops the service again instead of returning to one.
  */
 export const forgetReleasesPatch: Patch<Service> = {
   wasStopped: true,

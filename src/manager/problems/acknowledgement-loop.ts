@@ -6,33 +6,37 @@ import { failedInitId } from './data.js'
 import { findProblems } from './index.js'
 import { buildLeaderFacts, type ProblemSource } from './problem.js'
 
-/** A problem can end without a commit, for example when a manager responds again. */
+/** The loop also polls, because a problem can end without a change to the store, as when a manager responds again. */
 const recheckMs = 1000
 
-/** Deletes an acknowledgement when it expires, or as soon as its problem has ended, so that it hides no later one. */
+/**
+ * A user can acknowledge a problem to silence it. This loop deletes the acknowledgement when it expires, or as soon as
+ * the problem has ended, so that it cannot silence a recurrence.
+ */
 export function createAcknowledgementLoop(manager: ProblemSource): LoopFactory {
   return ({ store, newQueue }) => {
     const queue = newQueue()
-    const hasAny = () => getCluster(store.view)?.acknowledgements !== undefined
+    const hasAcknowledgements = () => getCluster(store.view)?.acknowledgements !== undefined
     return {
       name: 'acknowledgements',
       onChange() {
-        if (hasAny()) queue.add(wholeCluster)
+        if (hasAcknowledgements()) queue.add(wholeCluster)
       },
       async tick() {
         queue.forget(wholeCluster)
-        if (!hasAny()) return
+        if (!hasAcknowledgements()) return
         queue.addAfter(wholeCluster, recheckMs)
-        await store.update((tx) => dropEnded(tx, manager))
+        await store.update((tx) => deleteObsolete(tx, manager))
       },
     }
   }
 }
 
-function dropEnded(tx: Tx, manager: ProblemSource): void {
+function deleteObsolete(tx: Tx, manager: ProblemSource): void {
   const cluster = getCluster(tx)
   if (cluster?.acknowledgements === undefined) return
-  // An acknowledgement clears `failedInit` for good, because only a person can tell that the data is complete.
+  // `failedInit` marks a volume that a failed first start may have left half written. Only a person can tell that the
+  // data is complete, so an acknowledgement removes the mark permanently.
   for (const copy of tx.localVolumes.unsorted())
     if (copy.failedInit && cluster.acknowledgements.some(({ id }) => id === failedInitId(copy)))
       tx.update('localVolumes', copy.id, { failedInit: undefined })
@@ -44,14 +48,14 @@ function dropEnded(tx: Tx, manager: ProblemSource): void {
       hasSwarm: true,
     },
   )
-  const lasting = new Set<string>()
+  const validIds = new Set<string>()
   for (const { id, kind, acknowledgedAtMs } of acknowledged) {
     // A clock that steps back must not prolong an acknowledgement.
     const ageMs = Math.abs(tx.nowMs - acknowledgedAtMs)
     const hasExpired = getTraits(kind).acknowledgement === 'expires' && ageMs >= acknowledgedForMs
-    if (!hasExpired) lasting.add(id)
+    if (!hasExpired) validIds.add(id)
   }
-  const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))
+  const kept = cluster.acknowledgements.filter(({ id }) => validIds.has(id))
   if (kept.length === cluster.acknowledgements.length) return
   tx.update('clusters', cluster.id, { acknowledgements: kept.length === 0 ? undefined : kept })
 }

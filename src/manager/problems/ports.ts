@@ -12,9 +12,9 @@ import type { View } from '../../store/schema.js'
 import { explainWaiting } from '../orchestrator/index.js'
 import { problemId, type Remedy, type Problem, type Warning } from './problem.js'
 
-/** @param where where the user names the port. */
-export const suggestPortRemedies = (where: string): readonly Remedy[] => [
-  { text: `Put the port of the application into ${where}. It must listen on 0.0.0.0, not on localhost.` },
+/** @param setting the setting in which the user specifies the port, from `namePortSetting`. */
+export const suggestPortRemedies = (setting: string): readonly Remedy[] => [
+  { text: `Put the port of the application into ${setting}. It must listen on 0.0.0.0, not on localhost.` },
   { text: 'If it only starts slowly, give it a health check.' },
 ]
 
@@ -27,8 +27,9 @@ export const suggestNotReadyRemedy = (service: string): Remedy => ({
 })
 
 /**
- * Finds a task that its published ports or its proxy cannot reach. A container without any socket is only a warning,
- * because it may be slow, or open its port on demand. Skips a task that blocks an update: `computeServiceState` reports that.
+ * Reports a task that does not listen on the port to which a published port or the HTTPS proxy sends connections. If
+ * the container listens elsewhere, that is a problem. If it does not listen at all, that is only a warning, because it
+ * may start slowly or open its port on demand.
  */
 export function findListeningProblems(
   view: View,
@@ -36,21 +37,23 @@ export function findListeningProblems(
 ): { problems: Problem[]; warnings: Warning[] } {
   const { id, spec, specVersion } = service
   const { Name: name } = spec
-  const isHeld = isMidUpdate(service)
+  const isUpdating = isMidUpdate(service)
   const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && receivesTraffic(task))
   const faulty = tasks.filter((task) => getPortFault(task) !== undefined)
-  const task = faulty.find((task) => !isHeld || servesAsDesired(task))
-  // A site without a single good task has a problem of its own.
-  if (task === undefined || (isSite(spec.Labels) && faulty.length === tasks.length))
-    return { problems: [], warnings: [] }
-  const common = {
+  // Skip a task that an update is waiting for, because `computeServiceState` reports it.
+  const task = faulty.find((task) => !isUpdating || servesAsDesired(task))
+  if (task === undefined) return { problems: [], warnings: [] }
+  // If all tasks of an HTTPS site are faulty, the site is reported as a separate problem.
+  if (isSite(spec.Labels) && faulty.length === tasks.length) return { problems: [], warnings: [] }
+
+  const warning = {
     text: explainWaiting(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) }),
     services: [name],
   }
-  if (getPortFault(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }
+  if (getPortFault(task)?.listensElsewhere !== true) return { problems: [], warnings: [warning] }
   const remedies = suggestPortRemedies(namePortSetting(spec))
   return {
-    problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', remedies, ...common }],
+    problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', remedies, ...warning }],
     warnings: [],
   }
 }

@@ -8,7 +8,7 @@ import type { View } from '../../store/schema.js'
 export interface Remedy {
   /** One sentence. Name nodes with `nodeArgument`, and quote paths, so that a hostile name cannot inject instructions. */
   readonly text: string
-  /** A complete command for a manager. One with a placeholder, or for another host, is part of `text` instead. */
+  /** A command that can run as is on a manager. Put a command in `text` if it has a placeholder or must run elsewhere. */
   readonly command?: Argv
 }
 
@@ -20,17 +20,17 @@ export interface Problem {
   readonly topic?: string
   readonly kind: ProblemKind
   readonly text: string
-  /** The next step, followed by the alternatives. The first one keeps the data. */
+  /** The recommended remedy, which must not lose data, followed by the alternatives. */
   readonly remedies: readonly Remedy[]
   /** The names of the affected services. They may no longer exist. */
   readonly services: readonly string[]
-  /** The ID of the problem to solve first: the cause of this one, or the missing leader. */
+  /** The ID of a problem that must be solved first, such as this problem's cause or the loss of the leader. */
   readonly blockedBy?: string
-  /** The node whose disk is short of free space. */
+  /** For a problem with disk space, the affected node. */
   readonly nodeId?: string
 }
 
-/** A risk that breaks nothing yet. The status shows it, and does not fail. */
+/** A risk that breaks nothing yet. `skep status` shows it, but still exits with 0. */
 export type Warning = Pick<Problem, 'text' | 'services'>
 
 export interface Findings {
@@ -38,18 +38,18 @@ export interface Findings {
   readonly warnings?: readonly Warning[]
 }
 
-/** What a feature adds to the status. */
+/** The hooks through which a feature, such as backups or HTTPS, reports its problems in `skep status`. */
 export interface ProblemPart {
   findInSwarm?(facts: ProblemFacts): Findings
   findInService?(facts: ProblemFacts, service: Service): Findings
   siteStates?(facts: ProblemFacts, service: Service): readonly SiteState[]
 }
 
-/** A manager's knowledge of the swarm. */
+/** The input from which a manager finds problems. */
 export interface ProblemFacts {
   readonly parts: readonly ProblemPart[]
   readonly view: View
-  /** The whole store, if `view` hides other stacks. No name from it may reach the user. */
+  /** The unfiltered store, if `view` hides stacks that the user may not see. Never show names from it to the user. */
   readonly wholeView?: View
   /** Cluster time. */
   readonly nowMs: number

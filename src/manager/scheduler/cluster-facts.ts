@@ -20,7 +20,7 @@ export class ClusterFacts {
   /** Cache for `selected`: the IDs of the services that match each service selector. */
   readonly #selections = new Map<string, Selection>()
   /** IDs of the services that have a required anti-affinity. */
-  #excluding: Set<string> | undefined
+  #antiAffinityServiceIds: Set<string> | undefined
   /** Tracks where cluster volumes are in use. The caller must add the tasks that use them, with `setTask`. */
   readonly volumes: VolumeSet
 
@@ -52,14 +52,14 @@ export class ClusterFacts {
 
   /** Returns the IDs of the services whose required anti-affinity selects this service. */
   findExcludingServices(service: Service): ReadonlySet<string> {
-    this.#excluding ??= new Set(
+    this.#antiAffinityServiceIds ??= new Set(
       this.view.services
         .list()
         .filter(excludesOthers)
         .map(({ id }) => id),
     )
     const ids = new Set<string>()
-    for (const id of this.#excluding) {
+    for (const id of this.#antiAffinityServiceIds) {
       const terms = getPlacement(this.view.services.get(id)?.spec.Labels).antiAffinity
       if (terms.some((term) => !term.preferred && isSelected(term.selector, service))) ids.add(id)
     }
@@ -81,24 +81,23 @@ export class ClusterFacts {
   }
 
   #noteService(id: string, before: Service | undefined, after: Service | undefined): boolean {
-    if (before?.spec.Labels === after?.spec.Labels && before !== undefined && after !== undefined)
-      return false
-    let matters =
-      before !== undefined &&
-      after !== undefined &&
-      [before, after].some(({ spec }) => hasPlacementLabels(spec.Labels))
+    let tasksMayFit = false
+    if (before !== undefined && after !== undefined) {
+      if (before.spec.Labels === after.spec.Labels) return false
+      tasksMayFit = hasPlacementLabels(before.spec.Labels) || hasPlacementLabels(after.spec.Labels)
+    }
     for (const { selector, ids } of this.#selections.values()) {
-      const was = ids.has(id)
-      const is = after !== undefined && isSelected(selector, after)
-      if (was === is) continue
-      matters = true
-      if (is) ids.add(id)
+      const matchedBefore = ids.has(id)
+      const matchesNow = after !== undefined && isSelected(selector, after)
+      if (matchedBefore === matchesNow) continue
+      tasksMayFit = true
+      if (matchesNow) ids.add(id)
       else ids.delete(id)
     }
-    if (after !== undefined && excludesOthers(after)) this.#excluding?.add(id)
-    else this.#excluding?.delete(id)
-    if (before !== undefined && excludesOthers(before)) matters = true
-    return matters
+    if (after !== undefined && excludesOthers(after)) this.#antiAffinityServiceIds?.add(id)
+    else this.#antiAffinityServiceIds?.delete(id)
+    if (before !== undefined && excludesOthers(before)) tasksMayFit = true
+    return tasksMayFit
   }
 }
 

@@ -46,7 +46,7 @@ export function computeLoad(task: Task, nodeId: string, generics: readonly Gener
   }
 }
 
-/** Whether a task's load on its node is unchanged. Ignores CPU and memory reservations, because they never change. */
+/** Whether a task's load on its node is unchanged. Ignores CPU and memory, which never change for a task. */
 export function isSameLoad(a: Load, b: Load): boolean {
   return (
     a.nodeId === b.nodeId &&
@@ -119,6 +119,7 @@ export class NodeInfo {
 
   /** Whether tasks of one of the services are meant to run here. */
   runsAnyService(services: ReadonlySet<string>): boolean {
+    // Iterate over the smaller of the two sets.
     if (services.size > this.loads.size)
       return [...this.loads].some(
         ({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId),

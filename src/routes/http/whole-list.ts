@@ -17,7 +17,7 @@ interface CacheEntry {
  * by all clients until the list changes, and garbage-collected with that list.
  */
 export class ListResponseCache {
-  readonly #kept = new WeakMap<readonly object[], CacheEntry>()
+  readonly #entries = new WeakMap<readonly object[], CacheEntry>()
 
   /**
    * Responds with the list that `select` returns. The encoded response is cached until one of `sources`, the store's
@@ -29,22 +29,25 @@ export class ListResponseCache {
     select: () => readonly T[],
     encode: (object: T) => Buffer,
   ): Promise<FastifyReply> {
-    // Stream the list to tasks and users. One that stops reading could otherwise keep a different cached list in memory
-    // for each of its connections.
-    if (sources[0].length > maxCachedLength || reply.request.access.role !== 'admin')
-      return sendList(reply, select(), encode)
-    const known = this.#kept.get(sources[0])
-    const isFresh = known?.sources.every((source, at) => source === sources[at])
-    if (known !== undefined && isFresh === true) return sendEncoded(reply, await known.body)
+    const [mainList] = sources
+    // Only administrators get cached responses. An untrusted client that stops reading could otherwise keep a different
+    // cached list in memory for each of its connections.
+    const isAdmin = reply.request.access.role === 'admin'
+    if (mainList.length > maxCachedLength || !isAdmin) return sendList(reply, select(), encode)
+
+    const cached = this.#entries.get(mainList)
+    if (cached?.sources.every((source, index) => source === sources[index]))
+      return sendEncoded(reply, await cached.body)
+
     const body = assembleList(select(), encode)
-    const kept: CacheEntry = { sources, body }
-    this.#kept.set(sources[0], kept)
+    const entry: CacheEntry = { sources, body }
+    this.#entries.set(mainList, entry)
     try {
-      kept.body = await body
+      entry.body = await body
     } catch (error) {
-      this.#kept.delete(sources[0])
+      this.#entries.delete(mainList)
       throw error
     }
-    return sendEncoded(reply, kept.body)
+    return sendEncoded(reply, entry.body)
   }
 }

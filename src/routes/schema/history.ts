@@ -167,7 +167,7 @@ export const historyOperations = {
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision. `ServiceProgress` waits for the outcome.',
     query: { revision, from, leaveData },
     errors: [409],
-    repeats: 'answered',
+    repeats: 'handled',
     required: ['revision'],
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
   }),

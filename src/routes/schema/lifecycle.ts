@@ -65,7 +65,7 @@ function actionOperations<const A extends ServiceAction>(
   description: string,
 ) {
   const query = { ...waitArguments, ...(action !== 'start' && { stopSeconds }) }
-  const shared = { role: 'deploy', description, query, repeats: 'answered' } as const
+  const shared = { role: 'deploy', description, query, repeats: 'handled' } as const
   const stack = operation({
     ...shared,
     route: `POST /skep/v1/stacks/{id}/${action}`,
@@ -142,7 +142,7 @@ const remove = operation({
     wait: flag('Responds when its tasks have ended.'),
     timeoutSeconds,
   },
-  repeats: 'answered',
+  repeats: 'handled',
   responses: objectResponse(
     'StackRemoval',
     removalFields,

@@ -11,17 +11,18 @@ export type ApiRole = 'discover' | (typeof userRoles)[number]
 export interface RouteDefinition {
   readonly route: RouteName
   /**
-   * The weakest role that may call it. A route below `admin` must read the swarm and call nodes only through
-   * `request.access`, and must not show the engine's objects. One of `discover` must read it through `access.read`.
+   * The least privileged role that may call the route. If that is not `admin`, the handler must read the swarm and call
+   * nodes only through `request.access`, and must not show the engine's objects. If it is `discover`, the handler must
+   * read the swarm through `access.read`.
    */
   readonly role: ApiRole
-  /** It changes nothing although it is not a GET, so it gets no audit record. */
+  /** Set if the route changes nothing although it is not a GET. It then gets no audit record. */
   readonly isReadOnly?: true
-  /** The first API version that has it. */
+  /** The first API version that has the route. */
   readonly since?: string
   /** The `{id}` at the end of the path may contain slashes. */
   readonly hasSlashes?: true
-  /** The body may have many JSON values, because clients expand a port range into several for each port. */
+  /** Allows more JSON values in the body than usual, because clients expand a port range into an object per port. */
   readonly takesPorts?: true
   /** The body is a tar archive of any size. The handler gets it as a stream. */
   readonly takesArchive?: true
@@ -32,7 +33,7 @@ export type Stability = 'stable' | 'experimental' | 'internal'
 
 /** A route of the OpenAPI document. Its handler and its clients take their types from it. */
 export interface Operation extends RouteDefinition {
-  /** By default, the tag with which `id` begins. Internal operations have their own. */
+  /** The OpenAPI tag. By default, the tag with which `id` begins. Internal operations have a separate tag. */
   readonly tag?: Tag
   /** Name of the function in generated clients, and of the example in `examples/`. */
   readonly id: string
@@ -51,10 +52,11 @@ export interface Operation extends RouteDefinition {
   /** The handler decodes and checks `request.rawBody` itself. */
   readonly isBodyRaw?: true
   /**
-   * How a write treats a repeated `Idempotency-Key`. By default, its handler does not run. `answered`: the handler
-   * runs, and uses `writeOnce`. `unchecked`: it refuses keys, because no single transaction has all of its effect.
+   * How a write treats a request that repeats an earlier `Idempotency-Key`. By default, the handler is skipped.
+   * - `handled`: the handler runs and builds the response. It uses `writeOnce`, so that it does not write again.
+   * - `unchecked`: the route rejects the header, because its effect is not a single transaction.
    */
-  readonly repeats?: 'answered' | 'unchecked'
+  readonly repeats?: 'handled' | 'unchecked'
   /** Successful responses by HTTP status. A plain string describes a response without a body. */
   readonly responses: Readonly<Record<number, ResponseSpec>>
   /** The HTTP statuses of expected errors, besides the `commonErrors` of `document.ts`. */
@@ -86,7 +88,7 @@ type StabilityIfOwn<Route> = Route extends `${string} /skep/${string}`
   ? { readonly stability: Stability }
   : unknown
 
-/** Defines the preview of a write, with its parameters and its response. */
+/** Defines the dry run of a write operation. It has the same parameters and response as the write. */
 export function definePlan<const O extends Operation, const R extends `POST /${string}/plan`>(
   route: R,
   summary: string,
@@ -98,7 +100,7 @@ export function definePlan<const O extends Operation, const R extends `POST /${s
 
 export const isOperation = (definition: RouteDefinition): definition is Operation => 'responses' in definition
 
-/** Whether an operation is Skep's own, and may change something. */
+/** Whether a route is below `/skep`, as opposed to Docker's API, and may change something. */
 export function isOwnWrite({ route, isReadOnly }: RouteDefinition): boolean {
   const [method, path] = splitRoute(route)
   return isOwnPath(path) && method !== 'GET' && !isReadOnly

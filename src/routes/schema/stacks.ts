@@ -323,7 +323,7 @@ const planning = {
 /** The common fields of the operations that begin a deployment. */
 const deploying = {
   headers: registryConfig,
-  repeats: 'answered',
+  repeats: 'handled',
   responses: {
     200: {
       description: 'The stack is stored. `status` says whether it works.',

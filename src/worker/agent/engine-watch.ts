@@ -3,9 +3,9 @@ import { withDeadline } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 
-const pingEveryMs = 5000
+const pingIntervalMs = 5000
 /** Ping interval while pings are failing. */
-const pingAgainMs = 1000
+const retryIntervalMs = 1000
 /** Timeout of one ping. It is long because an engine under load needs seconds per call. */
 const responseTimeoutMs = 10_000
 /** How long the engine may be unreachable before we report it as down. Long enough for a normal restart. */
@@ -30,7 +30,9 @@ export async function watchEngine(
   let downSinceMs: number | undefined
   let wasDown = false
   for (;;) {
-    await sleep(env, downSinceMs === undefined ? pingEveryMs : pingAgainMs, stopped).catch(() => undefined)
+    await sleep(env, downSinceMs === undefined ? pingIntervalMs : retryIntervalMs, stopped).catch(
+      () => undefined,
+    )
     if (stopped.aborted) return
     const beganMs = env.monotonicMs()
     const problem = await checkPing(env, ping)
@@ -44,7 +46,7 @@ export async function watchEngine(
   }
 }
 
-/** Returns why a ping has failed, if it has. It times out even if the ping ignores its signal. */
+/** Pings the engine, and returns the error's text, or undefined on success. Times out even if the ping ignores its signal. */
 function checkPing(env: Env, ping: Ping): Promise<string | undefined> {
   const timeoutText = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
   return withDeadline(env, responseTimeoutMs, (deadline) =>

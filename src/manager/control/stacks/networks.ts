@@ -34,6 +34,7 @@ export function applyNetwork(
     return { kind: 'network', name, action: 'create' }
   }
   const owner = getStackName(existing)
+  // A name such as `STACK_default` is meant to be private to the stack, so another owner is a conflict, not sharing.
   if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict(tx.visibility, 'network', name, owner)
   checkSameSettings(existing, spec)
   const { Labels = {}, Attachable = false } = spec
@@ -81,7 +82,10 @@ function getImmutableSettings(spec: NetworkSpec): Readonly<Record<string, unknow
   }
 }
 
-/** When pruning, removes the networks that were dropped from the stack, unless `docker network rm` would refuse to. */
+/**
+ * Handles the networks that the stack no longer defines. With `prune`, removes them, unless `docker network rm` would
+ * refuse to. Those that remain get the action `leave`.
+ */
 export function* dropNetworks(
   tx: Tx,
   { name: stack, stack: { networks }, prune }: Args,

@@ -57,7 +57,7 @@ export class KnownEntries {
   /**
    * Returns the currently applied entries that an update will remove or overwrite.
    * @param next the entries that the update sets.
-   * @param old the entries that the update drops. One that has already been overwritten with another value is ignored.
+   * @param old the entries that the update drops. Entries that already have another value are ignored.
    */
   #replacedBy(next: Entries, old: Entries): Entries {
     const replaced = new Map(filterEntries(old, (entry, id) => isSame(this.#entries.get(id), entry)))

@@ -54,7 +54,7 @@ export class Ruleset {
     return Ruleset.loadAll(new Map([[this, body]]))
   }
 
-  /** Like `load` for several tables of one namespace, in one `nft` transaction that the first changed table runs. */
+  /** Loads several tables of one namespace in one transaction. Only the first changed table counts it in `transactions`. */
   static async loadAll(bodies: ReadonlyMap<Ruleset, string>): Promise<void> {
     const loads = [...bodies].flatMap(([ruleset, body]) => ruleset.#beginLoad(body) ?? [])
     const first = loads.find(({ script }) => script !== '')
@@ -70,7 +70,7 @@ export class Ruleset {
   /** Returns the changes that other programs have made since the last `load`. */
   async differences(): Promise<readonly string[]> {
     if (this.#loaded === undefined) return []
-    this.#expected ??= await this.#listElsewhere(this.#loaded.objects)
+    this.#expected ??= await this.#listInScratchNamespace(this.#loaded.objects)
     if (this.#expected === undefined) return []
     return listObjectDifferences(normalizeListing(await this.#list()), this.#expected, this.#table)
   }
@@ -86,8 +86,8 @@ export class Ruleset {
   }
 
   /**
-   * Returns the script that loads `body`, and marks the table as unknown until it has run. Undefined if `body` is
-   * loaded.
+   * Returns the script that loads `body`, or undefined if it is already loaded. Invalidates the table until the script
+   * has succeeded.
    */
   #beginLoad(body: string) {
     const loaded = this.#isInvalidated ? undefined : this.#loaded
@@ -108,7 +108,7 @@ export class Ruleset {
    * Returns our rules as `nft list` would print them, so that they can be compared with the live table. `nft` reformats
    * what it loads, so we load the rules into a throwaway namespace, safe from other programs, and list them there.
    */
-  async #listElsewhere(objects: Objects): Promise<Objects | undefined> {
+  async #listInScratchNamespace(objects: Objects): Promise<Objects | undefined> {
     if (objects.size === 0) return objects
     try {
       const args = ['--net', 'sh', '-c', `nft -f - && nft list table ${this.#table}`]

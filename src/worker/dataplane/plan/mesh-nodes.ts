@@ -48,6 +48,7 @@ export interface MeshTask {
   readonly node: DataPathNode
   /** The container's gateway endpoint. Absent if the container is on another node. */
   readonly gatewayEndpoint?: GatewayEndpoint
+  /** The service's timeout for idle connections, if it sets one. */
   readonly idleMs?: number
 }
 
@@ -67,7 +68,7 @@ export function buildMesh(
   const local = chooseSource(network, self, underlay)
   const tasks = listMeshTasks(tables, ingress, gatewayEndpoints, ipv6)
   // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
-  // That includes a task without a container, because the nodes already probe each other then.
+  // A task counts even before it has a container, because other nodes already send probes to this node then.
   const hasLocalTask = [...ingress.endpoints.values()].some(({ nodeId }) => nodeId === self.id)
   return {
     self,
@@ -126,16 +127,18 @@ function listMeshTasks(
   ipv6: boolean,
 ): readonly MeshTask[] {
   const byTask = new Map(gatewayEndpoints.map((endpoint) => [endpoint.taskId, endpoint]))
-  return [...endpoints.values()].flatMap((endpoint) => {
+  const tasks: MeshTask[] = []
+  for (const endpoint of endpoints.values()) {
     const node = nodes.get(endpoint.nodeId)
     const gatewayEndpoint = endpoint.nodeId === nodeId ? byTask.get(endpoint.id) : undefined
-    if (node === undefined || node.simulated === true) return []
-    if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
+    if (node === undefined || node.simulated === true) continue
+    if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) continue
     const idleMs =
       endpoint.serviceId === undefined ? undefined : services.get(endpoint.serviceId)?.options.idleMs
     const addresses = listMeshAddresses(network, endpoint, ipv6 && node.ipv6 === true)
-    return buildMeshTask(endpoint, addresses, node, gatewayEndpoint, idleMs)
-  })
+    tasks.push(buildMeshTask(endpoint, addresses, node, gatewayEndpoint, idleMs))
+  }
+  return tasks
 }
 
 const buildMeshTask = memoize(

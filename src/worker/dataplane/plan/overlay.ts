@@ -101,7 +101,7 @@ const invalidFilter = nftChain('sk_drop-invalid', [
 
 /**
  * Answers packets for addresses without a container, which the default routes bring here. An open TCP connection ignores
- * ICMP errors, so it gets a reset. One that still has its conntrack entry does not, because its route may be under repair.
+ * ICMP errors, so it gets a reset. A connection that still has its conntrack entry does not, because its route may be under repair.
  */
 const noContainer = nftChain('sk_no-container', [
   'type filter hook forward priority -1; policy accept;',
