@@ -95,7 +95,7 @@ async function createExternals(admin: ApiCall, model: Partial<ComposeModel>): Pr
 /** Returns the specs of a stack's objects in the order of their names, as Compose prints them. Then removes the stack. */
 async function takeSpecs(admin: ApiCall, stack: string): Promise<unknown> {
   const path = `/skep/v1/stacks/${stack}`
-  const { deployments } = await ok<{ deployments: { stack: unknown }[] }>(admin, 'GET', `${path}/history`)
+  const { deployments } = await ok<{ deployments: { stack: unknown }[] }>(admin, 'GET', `${path}/specs`)
   await ok(admin, 'DELETE', path)
   const specs = JSON.parse(JSON.stringify(deployments[0]?.stack), comparable) as Record<string, unknown[]>
   assert.ok(specs['services']?.length)
