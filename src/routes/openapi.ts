@@ -15,13 +15,13 @@ import { isOperation } from './schema/operation.js'
 
 const description = `Skep is swarm mode for any container engine. To deploy a Compose project, wait for it and roll it back, **[read the guide](/docs/guide)**.
 
-Below \`/skep/v1\`, the operations for stacks, deployments, the status and the watch are stable. The others are marked as experimental or internal, also in \`x-stability\`, and may change in any release. All other paths are the Docker Engine API (v${maxApiVersion}). Skep answers the requests about the swarm, and passes those about containers and images to the engine of the host.
+Below \`/skep/v1\`, the operations for stacks, deployments, the status and the watch are stable. The others are marked as experimental or internal, also in \`x-stability\`, and may change in any release. All other paths are the Docker Engine API (v${maxApiVersion}). Skep handles the requests about the swarm, and passes those about containers and images to the engine of the host.
 
 <details><summary>Versions, decoding and access</summary>
 
-Every path also exists with a version in front, from \`/v${minApiVersion}\` to \`/v${maxApiVersion}\`; without one the newest is meant. On Docker's routes, member names of a request match whatever their case, unknown members are ignored, and \`null\` means absent. Below \`/skep/v1\`, a member or parameter that is missing, unknown, repeated or of the wrong type gets 400, and changes nothing. Members that are empty are left out of answers; some lists and maps are \`null\` instead.
+Every path also exists with a version in front, from \`/v${minApiVersion}\` to \`/v${maxApiVersion}\`; without one the newest is meant. On Docker's routes, member names of a request match whatever their case, unknown members are ignored, and \`null\` means absent. Below \`/skep/v1\`, a member or parameter that is missing, unknown, repeated or of the wrong type gets 400, and changes nothing. Members that are empty are left out of responses; some lists and maps are \`null\` instead.
 
-On the port for users, a client shows a TLS certificate from \`skep user add\`, as in \`curl --cacert ca.pem --cert cert.pem --key key.pem\`. Without a valid one, every operation answers 401. \`x-skep-role\` is the weakest role that may call an operation; weaker ones get 403. A viewer or deployer gets 400 or 413 for a request that is too large, and 429 with \`Retry-After\` for too many. The role \`deploy\` is experimental. The unix socket needs no certificate.
+On the port for users, a client shows a TLS certificate from \`skep user add\`, as in \`curl --cacert ca.pem --cert cert.pem --key key.pem\`. Without a valid one, every operation returns 401. \`x-skep-role\` is the weakest role that may call an operation; weaker ones get 403. A viewer or deployer gets 400 or 413 for a request that is too large, and 429 with \`Retry-After\` for too many. The role \`deploy\` is experimental. The unix socket needs no certificate.
 
 </details>`
 

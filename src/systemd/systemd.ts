@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises'
 const timeoutMs = 300_000
 
 /**
- * Runs a program and returns its output.
+ * Runs a command and returns its output.
  * @throws {Error} with its error output, joined into one line.
  */
 export function execute(command: string, args: readonly string[]): Promise<string> {

@@ -66,7 +66,7 @@ export const takeOver: Action = {
   isDangerous: true,
   preview: () => ({
     warnings: [
-      'The original swarm must be gone for good. If this is a rehearsal, cancel: the original would later restore this swarm’s data.',
+      'The original swarm must be gone for good. If this is a drill, cancel: the original would later restore this swarm’s data.',
     ],
   }),
   command: () => argv('skep backup take-over'),

@@ -12,7 +12,7 @@ import { Table, type Column } from '../parts/table.js'
 export function nodeState({ ID, Status, Spec }: Node): { readonly mark: Mark; readonly text: string } {
   if (Status.State === 'disconnected') return { mark: 'wait', text: Status.State }
   if (Status.State !== 'ready') return { mark: 'fail', text: Status.State }
-  if (underDiskPressure.value.has(ID)) return { mark: 'fail', text: 'short of room' }
+  if (underDiskPressure.value.has(ID)) return { mark: 'fail', text: 'low on disk space' }
   if (Spec.Availability === 'drain') return { mark: 'off', text: 'drained' }
   if (Spec.Availability === 'pause') return { mark: 'pause', text: 'paused' }
   return { mark: 'ok', text: 'ready' }

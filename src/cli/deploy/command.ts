@@ -54,7 +54,7 @@ export function buildDeployCommand(name: string) {
     )
     .option('--dry-run', 'Only show what would change; exit with 10 if anything would', false)
     .addOption(hostOption())
-    .addOption(formatOption('With --dry-run: text for people, or what /skep/v1/stacks/STACK/plan answers'))
+    .addOption(formatOption('With --dry-run: text for people, or the response of /skep/v1/stacks/STACK/plan'))
 }
 
 export const deployCommand = buildDeployCommand('deploy')

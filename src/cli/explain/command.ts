@@ -19,7 +19,7 @@ each reason to wait. If no task waits, explains the newest one.`,
   )
   .argument('<TASK|SERVICE|STACK>')
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or a list of what /skep/v1/tasks/ID/explain answers'))
+  .addOption(formatOption('Text for people, or a list of the responses of /skep/v1/tasks/ID/explain'))
   .action(async (name, { format }) => {
     const api = connect()
     const taskIds = await tasksToExplain(api, name)

@@ -22,7 +22,7 @@ was changed. The values of environment variables are not shown. Without a name, 
   .addOption(hostOption())
   .addOption(
     formatOption(
-      'Text for people, or what /skep/v1/services/ID/history or /skep/v1/stacks/ID/history answers',
+      'Text for people, or the response of /skep/v1/services/ID/history or /skep/v1/stacks/ID/history',
     ),
   )
   .action(async (given, { format }) => {

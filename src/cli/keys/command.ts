@@ -20,7 +20,7 @@ const listCommand = new Command('ls')
   .summary('List the keys that the managers hold')
   .description('Lists the keys and credentials of this swarm, and who can replace each. It prints no secret.')
   .addOption(hostOption())
-  .addOption(formatOption('A table, or what /skep/v1/keys answers'))
+  .addOption(formatOption('A table, or the response of /skep/v1/keys'))
   .action(async ({ format }) => {
     const list = await call(connect(), 'GET /skep/v1/keys')
     printAs(format, list, listText(list))
@@ -41,7 +41,7 @@ again. Exits with 1 unless it has finished, or if a certificate authority has re
   .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or what /skep/v1/keys answers at the end'))
+  .addOption(formatOption('Text for people, or the final response of /skep/v1/keys'))
   .action(async (options) => {
     const list = await rotate(connect(), options)
     printAs(options.format, list, formatResult(list))

@@ -16,7 +16,7 @@ containers, and the build cache. On a manager it prunes all nodes, and on a work
   .option('--dry-run', 'Remove nothing, and list what would be removed')
   .option('--node <NODE>', 'Prune only this node', nonEmpty)
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or what /skep/v1/prune answers'))
+  .addOption(formatOption('Text for people, or the response of /skep/v1/prune'))
   .action(async ({ dryRun, node = '', format }) => {
     const route = dryRun ? 'POST /skep/v1/prune/plan' : 'POST /skep/v1/prune'
     const result = await call(connect(), route, { query: { node } })

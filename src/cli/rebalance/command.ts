@@ -20,7 +20,7 @@ service or on the swarm ('skep label'), this happens by itself.`,
   .argument('[SERVICE|STACK]')
   .option('--dry-run', 'Only print what would move', false)
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or what /skep/v1/rebalance answers'))
+  .addOption(formatOption('Text for people, or the response of /skep/v1/rebalance'))
   .action(async (name, { dryRun, format }) => {
     const api = connect()
     const route = dryRun ? 'POST /skep/v1/rebalance/plan' : 'POST /skep/v1/rebalance'

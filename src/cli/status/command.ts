@@ -21,7 +21,7 @@ the services that are not healthy. With a name, it adds the alternatives. Exits 
   .option('-w, --watch', 'Stay, and print the status again whenever it changes')
   .option('--acknowledge <ID>', 'Only accept a problem until it ends, or a failed backup for a day')
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or what /skep/v1/status answers'))
+  .addOption(formatOption('Text for people, or the response of /skep/v1/status'))
   .action(async (name = '', { watch, acknowledge, format }) => {
     const api = connect()
     if (acknowledge !== undefined) {

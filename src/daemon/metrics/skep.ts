@@ -146,7 +146,7 @@ export const cronMetrics: Collector = (gauge) => {
 export const diskMetrics: Collector = (gauge) => {
   const pressure = gauge(
     'skep_node_disk_pressure',
-    '1 while a disk of this node is short of room',
+    '1 while a disk of this node is low on space',
     nodeLabelNames,
   )
   const paused = gauge(

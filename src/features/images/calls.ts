@@ -3,7 +3,7 @@ import { DigestSchema as Digest } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 
-/** A node answers `transfer-image` after this time at the latest, and goes on copying. */
+/** A node responds to `transfer-image` within this time, even if it is still copying. */
 export const transferPollMs = 2000
 /** With the default size of chunks, receiving a blob takes a quarter more CPU time. */
 export const blobChunkBytes = megabytes
@@ -69,7 +69,7 @@ export const imageCalls = {
     name: 'send-blob',
     request: Type.Object({ image: Digest, blob: Digest }),
     reply: Type.Null(),
-    // Far more than one node can use, so that slow nodes leave room for the others.
+    // Far more than one node can use, so that slow nodes leave capacity for the others.
     limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
     streams: { output: true, stallMs: 60_000, chunkBytes: blobChunkBytes },
   }),

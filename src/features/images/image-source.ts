@@ -22,7 +22,7 @@ export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
 export abstract class ImageSource {
   /**
    * Looks up an image of the engine by tag or ID.
-   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk has no room.
+   * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk is too full.
    */
   abstract find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
   /**

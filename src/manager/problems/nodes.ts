@@ -239,7 +239,7 @@ function diskProblem(
   const name = getHostname(node)
   const host = nodeArgument(view, node)
   const prune = {
-    text: 'See what takes the room, and what Skep can remove.',
+    text: 'See what uses the disk space, and what Skep can remove.',
     command: argv('skep prune --dry-run', { '--node': host }),
   }
   const effect = hasPaused ? `manager ${name} has stopped voting` : `node ${name} gets no new tasks`

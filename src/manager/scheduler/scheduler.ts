@@ -246,7 +246,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
 
 /** Unblocks a task whose predecessor has ended. Assigns its cluster volumes, and refreshes its expected data. */
 function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
-  // The predecessor's replacement may have taken the room back meanwhile.
+  // The predecessor's replacement may have taken the capacity back meanwhile.
   const old = tx.tasks.get(task.assignment?.insteadOf)
   if (old !== undefined && isActiveTask(old)) return
   const node = tx.nodes.get(task.nodeId)

@@ -30,7 +30,7 @@ export function branchAt(root: Branch, path: readonly string[], tasks: number): 
 }
 
 /**
- * Places `count` tasks in `branch` so that its children end up with equal task counts, as far as their nodes have room.
+ * Places `count` tasks in `branch` so that its children end up with equal task counts, as far as node capacity allows.
  * The emptiest children are filled first.
  * @returns the number of tasks placed.
  * Behaviour: moby/swarmkit manager/scheduler/scheduler.go, scheduleNTasksOnSubtree. swarmkit may give a branch more

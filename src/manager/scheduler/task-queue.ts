@@ -9,7 +9,7 @@ export interface Group {
   readonly tasks: Map<string, Task>
   /**
    * The value of `NodeSet.improvements` when placing this group last failed. That counter increases on every cluster
-   * change that could make room for a task. Undefined if the scheduler should try the group now.
+   * change that could free capacity for a task. Undefined if the scheduler should try the group now.
    */
   triedAt: number | undefined
   /** The error that users see on the group's unplaced tasks. */

@@ -7,7 +7,7 @@ export type StopScope = 'daemon' | 'engine' | 'host'
 
 /**
  * How long a disconnected node may keep its tasks while its containers are probably still running: the daemon announced
- * that it was stopping, or the host still answers probes. It never shortens the normal heartbeat timeout.
+ * that it was stopping, or the host still responds to probes. It never shortens the normal heartbeat timeout.
  */
 export const restartGraceMs = 120_000
 

@@ -11,7 +11,7 @@ export const SecretSpecSchema = struct(
   {
     Name: name,
     Labels: stringMap('Labels of the secret.', 'always'),
-    Data: data('The secret in base64, less than 500 KiB. No answer contains it.'),
+    Data: data('The secret in base64, less than 500 KiB. No response contains it.'),
     Driver: DriverSchema,
     Templating: DriverSchema,
   },

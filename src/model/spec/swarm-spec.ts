@@ -78,8 +78,8 @@ export const CAConfigSchema = struct(
       nanoseconds('Validity of a node’s certificate. At least one hour; 0 means 90 days.'),
     ),
     ExternalCAs: list(ExternalCASchema, 'CAs that sign in place of the managers.'),
-    SigningCACert: text('New root certificate of the swarm, in PEM format. No answer contains it.'),
-    SigningCAKey: text('Private key of the new root certificate, in PEM format. No answer contains it.'),
+    SigningCACert: text('New root certificate of the swarm, in PEM format. No response contains it.'),
+    SigningCAKey: text('Private key of the new root certificate, in PEM format. No response contains it.'),
     ForceRotate: uint64(
       'A counter. An update that changes it replaces the root certificate, and then the certificates of all nodes.',
     ),

@@ -91,7 +91,7 @@ export type Placement = Spec<typeof PlacementSchema>
 export const NetworkAttachmentConfigSchema = struct(
   'NetworkAttachmentConfig',
   {
-    Target: text('Name or ID of the network. Answers always contain the ID.'),
+    Target: text('Name or ID of the network. Responses always contain the ID.'),
     Aliases: texts('Additional DNS names of the service on this network.'),
     DriverOpts: stringMap('Options of the network driver for this connection.'),
   },

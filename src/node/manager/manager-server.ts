@@ -248,7 +248,7 @@ function toLocalAddress({ host, port }: HostPort): HostPort {
 
 /**
  * Returns a function that checks whether a node's host is still up. Returns undefined unless the node has real overlay
- * networking, because the kernel rules that answer the probe are installed as part of it.
+ * networking, because the kernel rules that respond to the probe are installed as part of it.
  */
 export function createHostProbe(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)

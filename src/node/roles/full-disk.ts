@@ -36,7 +36,7 @@ export function listHostsWithOrphans(view: View, ownId: string): readonly string
 export function createLeftoverError(hosts: readonly string[], reason: string): SwarmError {
   return new SwarmError(
     'Unavailable',
-    `the service is removed, but containers stay on ${hosts.join(', ')}: ${reason}. Make room on this manager's disk, or run "docker rm -f" there`,
+    `the service is removed, but containers stay on ${hosts.join(', ')}: ${reason}. Free some space on this manager's disk, or run "docker rm -f" there`,
   )
 }
 
@@ -76,7 +76,7 @@ export class FullDiskPause {
     this.end()
     const { pressure } = this
     this.#cause = pressure?.level === 'full' ? formatPressure(pressure) : `the disk of ${this.#path} was full`
-    this.#env.log.error({ reason: this.#cause }, 'this node stops voting until its disk has room')
+    this.#env.log.error({ reason: this.#cause }, 'this node stops voting until its disk has free space')
     this.#poll()
   }
 

@@ -115,7 +115,7 @@ export class ManagerRole {
     const working = this.#isBallastSpent
       ? 'It has no ballast files left to delete, so only the commands for containers and images still work, such as "docker rm -f".'
       : '"docker service rm", "skep prune" and the commands for containers and images still work.'
-    return `This manager has stopped voting, because ${cause}. It returns by itself when there is room. ${working}`
+    return `This manager has stopped voting, because ${cause}. It returns by itself when there is free space. ${working}`
   }
 
   /**
@@ -237,7 +237,7 @@ export class ManagerRole {
 
   async #resume(): Promise<void> {
     if (this.#pause.cause === '') return
-    this.#env.log.info({}, 'the disk has room again; this manager returns')
+    this.#env.log.info({}, 'the disk has free space again; this manager returns')
     await this.#keepStarting()
   }
 

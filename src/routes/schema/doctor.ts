@@ -42,7 +42,7 @@ export const doctorOperation = operation({
   stability: 'experimental',
   summary: 'Check nodes for faults',
   description:
-    'Examines the engine, the disk, the network and the swarm membership of this node. With `all`, a manager asks every node. A node that does not answer has a finding that says so.',
+    'Examines the engine, the disk, the network and the swarm membership of this node. With `all`, a manager asks every node. A node that does not respond has a finding that says so.',
   query: {
     all: flag('Examine all nodes. Only on managers.'),
   },

@@ -20,9 +20,9 @@ const ServiceEffectSchema = responseStruct(
       'Whether the change leaves no replica running. `temporary`: until a new task is ready. `if-memory-is-short`: the same, but only if a node lacks the memory to run the old and the new task together.',
     ),
     interruptedAddresses: texts(
-      'Sites and published ports that do not answer for a while, such as `https://example.org` or `port 5432/tcp`.',
+      'Sites and published ports that do not respond for a while, such as `https://example.org` or `port 5432/tcp`.',
     ),
-    closedAddresses: texts('Sites and published ports that no longer answer afterwards.'),
+    closedAddresses: texts('Sites and published ports that no longer respond afterwards.'),
     dependents: texts('Services that run during its downtime, and name it in `depends_on`.'),
     keptData: texts('Container paths of the data that stays with the service.'),
     leftData: texts('Container paths of the data that it no longer mounts. The files remain.'),

@@ -33,7 +33,7 @@ const NodePathsSchema = responseStruct(
   'NodePaths',
   {
     ...nodeRef,
-    paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not answer.')),
+    paths: optional(list(text('A path.'), 'The paths that the node has. Absent if it did not respond.')),
     shared: optional(list(text('A path.'), 'Those of `paths` that are not on a local disk.')),
     repoDigests: optional(
       texts('The `RepoDigests` of `image` in its engine, if it has files in one of the paths.'),

@@ -22,9 +22,9 @@ const PrunedNodeSchema = responseStruct(
       "The built images that were deleted from Skep's own data, or would be.",
     ),
     storedBytes: int64("Size of all built images in Skep's own data before the request."),
-    containers: int64('Number of containers of ended tasks. They go only from a node that is short of room.'),
+    containers: int64('Number of containers of ended tasks. They are removed only from a node that is low on disk space.'),
     freedBytes: optional(
-      int64('The room that became free. For a dry run, an estimate that leaves out shared layers.'),
+      int64('The disk space that was freed. For a dry run, an estimate that leaves out shared layers.'),
     ),
     kept: optional(KeptDataSchema),
   },
@@ -34,8 +34,8 @@ const PrunedNodeSchema = responseStruct(
 const PruneResultSchema = responseStruct(
   'PruneResult',
   {
-    nodes: list(PrunedNodeSchema, 'The nodes that answered, sorted by name.'),
-    errors: texts('The nodes that did not answer, and the images that could not be removed.'),
+    nodes: list(PrunedNodeSchema, 'The nodes that responded, sorted by name.'),
+    errors: texts('The nodes that did not respond, and the images that could not be removed.'),
   },
   'What was removed from the nodes.',
 )

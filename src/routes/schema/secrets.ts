@@ -41,7 +41,7 @@ function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
       since,
       id: `${tag}Inspect`,
       summary: `Inspect a ${kind}`,
-      description: `The answer ${kind === 'secret' ? 'does not contain' : 'contains'} the data.`,
+      description: `The response ${kind === 'secret' ? 'does not contain' : 'contains'} the data.`,
       responses: { 200: { description: `The ${kind}.`, schema: object } },
     }),
     create: operation({

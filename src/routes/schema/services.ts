@@ -73,7 +73,7 @@ export const serviceOperations = {
     role: 'view',
     id: 'ServiceInspect',
     summary: 'Inspect a service',
-    description: 'To change the service, edit the `Spec` of the answer and send all of it as an update.',
+    description: 'To change the service, edit the `Spec` of the response and send all of it as an update.',
     query: { insertDefaults: flag('Adds default values to members that the spec leaves open.') },
     responses: { 200: { description: 'The service.', schema: ServiceSchema } },
   }),
@@ -83,7 +83,7 @@ export const serviceOperations = {
     takesPorts: true,
     id: 'ServiceCreate',
     summary: 'Create a service',
-    description: 'Answers before the tasks start. `GET /tasks` shows their progress.',
+    description: 'Responds before the tasks start. `GET /tasks` shows their progress.',
     headers: registryAuth,
     body: ServiceSpecSchema,
     responses: { 201: { description: 'The service has been created.', schema: ServiceCreateResultSchema } },
@@ -96,7 +96,7 @@ export const serviceOperations = {
     id: 'ServiceUpdate',
     summary: 'Update a service',
     description:
-      'The body replaces the whole spec: labels and options that it lacks are removed. Name and mode cannot change. Answers before the tasks are replaced.',
+      'The body replaces the whole spec: labels and options that it lacks are removed. Name and mode cannot change. Responds before the tasks are replaced.',
     query: {
       version: versionArgument,
       registryAuthFrom: Type.String({

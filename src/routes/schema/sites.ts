@@ -10,7 +10,7 @@ export const SiteStateSchema = responseStruct(
     redirectTo: optional(text('For a name in `skep.http.redirect`: the host name to which it leads.')),
     tasks: int64('Number of tasks that get its requests.'),
     errorStatus: optional(
-      int64('The status with which the route has answered the last probe of Skep, if that was 5xx.'),
+      int64('The status with which the route has responded to the last probe of Skep, if that was 5xx.'),
     ),
     certificate: openEnum(
       certificateStates,
@@ -20,7 +20,7 @@ export const SiteStateSchema = responseStruct(
     cause: optional(
       openEnum(
         siteFailures,
-        'What fails. `port`: a task does not listen on the port in its label. `unavailable`: it listens, but answers with 502, 503 or 504. `auth`: the secret with the passwords is unusable. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
+        'What fails. `port`: a task does not listen on the port in its label. `unavailable`: it listens, but responds with 502, 503 or 504. `auth`: the secret with the passwords is unusable. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
       ),
     ),
     reason: optional(text('Why the route is not served, lacks a certificate, or gets no new one.')),
@@ -37,12 +37,12 @@ export const probeOperation = operation({
   stability: 'internal',
   summary: 'Try a route of a site',
   description:
-    'Has a few proxies send a GET request to a task that is meant to run. Any status but 502 and 504 counts as an answer, unless the task speaks another scheme than its route says. It needs neither DNS records nor a certificate.',
+    'Has a few proxies send a GET request to a task that is meant to run. Any status but 502 and 504 counts as a response, unless the task speaks another scheme than its route says. It needs neither DNS records nor a certificate.',
   query: { url: text('`url` of one of the `sites` of the service in the status.') },
   required: ['url'],
   responses: objectResponse(
     'SiteProbe',
-    { reached: flag('A task has answered.'), reason: optional(text('Why none has.')) },
+    { reached: flag('A task has responded.'), reason: optional(text('Why none has.')) },
     'The result of a request through the proxies.',
   ),
 })
@@ -102,7 +102,7 @@ export const visitorsOperation = operation({
   description: 'Call it before and after a deployment, to learn what visitors got meanwhile.',
   query: {
     name: text('Only this service or stack.'),
-    since: text('`until` of an answer from the last hour. The default is a minute ago.'),
+    since: text('`until` of a response from the last hour. The default is a minute ago.'),
   },
   responses: { 200: { description: 'The counts.', schema: VisitorsSchema } },
   errors: [404],

@@ -380,7 +380,7 @@ export const stackOperations = {
     description: 'Like `StackHistory`. `skep` compares these specs and their sources with a project.',
     query: {
       includeRemoved: flag(
-        'Answer with `removed` instead of 404 if the swarm remembers the files of a removed stack.',
+        'Respond with `removed` instead of 404 if the swarm remembers the files of a removed stack.',
       ),
     },
     responses: { 200: { description: 'The deployments.', schema: SpecsHistorySchema } },

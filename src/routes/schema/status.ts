@@ -113,7 +113,7 @@ const ManagerCountSchema = responseStruct(
   'ManagerCount',
   {
     total: int64('Managers of the swarm.'),
-    reachable: int64('Managers that answer.'),
+    reachable: int64('Managers that respond.'),
     spare: int64(
       'How many more managers the swarm can lose and still accept changes. Below 0 if it accepts none now.',
     ),

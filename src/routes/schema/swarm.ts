@@ -23,7 +23,7 @@ export const swarmOperations = {
     role: 'admin',
     id: 'SwarmInspect',
     summary: 'Inspect the swarm',
-    description: 'Returns the settings of the swarm and its join tokens. Only managers can answer.',
+    description: 'Returns the settings of the swarm and its join tokens. Only managers serve this.',
     responses: { 200: { description: 'The swarm.', schema: SwarmSchema } },
     errors: [503],
   }),
@@ -43,7 +43,7 @@ export const swarmOperations = {
     id: 'SwarmJoin',
     summary: 'Join a swarm',
     description:
-      'Answers when the node has joined. If that takes too long, the answer is an error, but the node keeps trying: `GET /info` shows its state.',
+      'Responds when the node has joined. If that takes too long, the response is an error, but the node keeps trying: `GET /info` shows its state.',
     body: SwarmJoinRequestSchema,
     responses: { 200: 'The node has joined the swarm.' },
     errors: [503],

@@ -44,7 +44,7 @@ export const VersionComponentSchema = responseStruct(
 export const PlatformNameSchema = responseStruct(
   'PlatformName',
   { Name: text('Always `Skep` and its version.') },
-  'The product that answers.',
+  'The product that responds.',
 )
 
 export const SystemVersionSchema = responseStruct(

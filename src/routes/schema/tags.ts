@@ -12,7 +12,7 @@ export const tags = [
   { name: 'Volume', description: 'Volumes of the swarm and of this host.' },
   {
     name: 'Container',
-    description: 'Containers of this host. Its engine answers: details vary between Docker and Podman.',
+    description: 'Containers of this host. Its engine responds: details vary between Docker and Podman.',
   },
   { name: 'Exec', description: 'Commands in running containers of this host.' },
   { name: 'Image', description: 'Images of this host, and built images that the swarm stores.' },

@@ -15,7 +15,7 @@ export const listenTimeoutMs = 10_000
 /** The agent's interface to the container engine. Implemented in `dockerd/` and `sim/`, which share a test suite. */
 export interface Executor {
   readonly meter: Meter
-  /** Absent for the simulated engine, whose images take no room. */
+  /** Absent for the simulated engine, whose images take no disk space. */
   readonly disk?: EngineDisk
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
   describe(): Promise<NodeDescription>

@@ -81,7 +81,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
   assert.deepEqual(await diskMetrics(node), ['1', '1'])
   assert.match(
     (await skep(node, ['doctor'])).stdout,
-    /fail +vote +this manager does not vote until its disk has room/,
+    /fail +vote +this manager does not vote until its disk has free space/,
   )
   await removeService(node, 'two')
   // Neither the manager's tables nor a user may take the room for the next removal.
@@ -153,7 +153,7 @@ test('the dashboard names a full disk until it has room', { skip: skip || needs(
     .getByRole('listitem')
     .filter({ hasText: /node-1 gets no new tasks, because .* is full/ })
   await problem.getByText('skep prune --dry-run --node node-1').waitFor()
-  await page.getByRole('row', { name: /node-1.*short of room/ }).waitFor()
+  await page.getByRole('row', { name: /node-1.*low on disk space/ }).waitFor()
   freeUpSpace()
   await page.getByRole('row', { name: /node-1.*ready/ }).waitFor()
   assert.deepEqual(browser.errors, [])

@@ -53,7 +53,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     assert.match(await lab.run('skep backup now shop'), /shop_data \(not saved\), shop_dumps .* ok$/m)
   })
 
-  test('a rehearsal with the usual credentials writes nothing to the bucket', async () => {
+  test('a drill with the usual credentials writes nothing to the bucket', async () => {
     const files = () => lab.run(`find ${lab.bucket.directory} -printf '%p %T@\\n' | sort`)
     const untouched = await files()
     assert.match(
@@ -65,8 +65,8 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     )
     await eventually('the node', async () => (await onThird('docker node ls')).includes('Ready'))
     await onThird('skep volume restore shop_dumps && skep volume forget shop_data')
-    await sql(3, "insert into notes values ('rehearsed')")
-    assert.deepEqual(await rowsOn(3), ['saved', 'rehearsed'])
+    await sql(3, "insert into notes values ('drill')")
+    assert.deepEqual(await rowsOn(3), ['saved', 'drill'])
     assert.match(await onThird(`skep backup target ${access}`), /read-only until/)
     for (const line of ['backup now', 'backup check', 'keys rotate -y --backup-key-file new.key'])
       assert.match(await onThird(`skep ${line}`, 1), /only reads its backups/)

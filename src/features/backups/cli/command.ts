@@ -68,7 +68,7 @@ backupCommand
   .summary('Let a restored swarm make backups')
   .description(
     `A restored swarm only reads its target. Run this when the original swarm is gone for good. Never run it in a
-rehearsal, because the original would then restore the rehearsal's data.`,
+recovery drill, because the original would then restore the drill's data.`,
   )
   .action(async () => {
     const client = connect()

@@ -56,7 +56,7 @@ of the old swarm first, because workers could follow either.`,
     if (!isLocked) await warnOfRevivedUsers(daemon)
     if (!isLocked && (await call(daemon, 'GET /skep/v1/backups')).isReadOnly)
       console.error(
-        "! This swarm makes no backups yet. Unless this is a rehearsal, run 'skep backup take-over' when it has its data",
+        "! This swarm makes no backups yet. Unless this is a drill, run 'skep backup take-over' when it has its data",
       )
     console.log(
       format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),

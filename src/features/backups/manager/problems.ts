@@ -73,7 +73,7 @@ const awaitedTakeOver: Problem = {
   kind: 'backup',
   text: 'the swarm was restored, and makes no backups until it takes over',
   remedies: [
-    { text: 'If this is a rehearsal, and the original swarm still runs, change nothing.' },
+    { text: 'If this is a drill, and the original swarm still runs, change nothing.' },
     {
       text: 'If the original is gone for good, let this swarm write to its backups.',
       command: argv('skep backup take-over'),

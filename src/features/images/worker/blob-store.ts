@@ -13,7 +13,7 @@ import { listBlobs, parseManifest, type BlobId, type ManifestFile } from './mani
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 export type ImageEnv = Env & Pick<IoEnv, 'files'>
 
-/** While it writes a blob, the store checks the room again after this many bytes. */
+/** While it writes a blob, the store checks the free space again after this many bytes. */
 const freeSpaceStepBytes = 256 * 1024
 /** A blob that was hashed this recently still comes from memory, so hashing it again would not test the disk. */
 const trustedForMs = 60_000
@@ -172,7 +172,7 @@ export class BlobStore {
       hash.update(chunk)
       size += chunk.length
       if (size <= checkedBytes) return
-      // An engine does not announce a layer's size, and other programs write to this disk too.
+      // An engine does not announce a layer's size, and other processes write to this disk too.
       this.requireFreeSpace(chunk.length)
       checkedBytes = size + freeSpaceStepBytes
     }

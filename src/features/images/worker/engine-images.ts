@@ -7,7 +7,7 @@ import type { HostEngine } from '../../../worker/engine/index.js'
 import type { Platform } from '../../../model/spec/index.js'
 
 /**
- * `/info` is slow, because dockerd runs programs to answer it. Its directories and store change only with a restart.
+ * `/info` is slow, because dockerd starts processes to collect it. Its directories and store change only with a restart.
  */
 const infoKeptMs = 60_000
 

@@ -7,7 +7,7 @@ import { Shape } from '../../../model/validation/shape.js'
 
 export const manifestType = 'application/vnd.oci.image.manifest.v1+json'
 export const maxManifestBytes = 256 * 1024
-/** An annotation of a layer. With it, a node can check its room before it fetches the layer. */
+/** An annotation of a layer. With it, a node can check its free space before it fetches the layer. */
 const unpackedSize = 'skep.unpacked-size'
 
 const DescriptorSchema = Type.Object({

@@ -24,7 +24,7 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
   .option('--node <NODE>', 'Show only this node and its tasks', nonEmpty)
   .option('-w, --watch', 'Stay, and show new values every few seconds')
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or what /skep/v1/usage answers'))
+  .addOption(formatOption('Text for people, or the response of /skep/v1/usage'))
   .action(async (wanted = '', { node = '', watch, format }) => {
     const api = connect()
     const name = await findScope(api, wanted)

@@ -154,7 +154,7 @@ export const containerOperations = {
     id: 'ContainerWait',
     summary: 'Wait for a container',
     description:
-      'Answers when the container has reached the condition. Set no timeout in the client, because this can take days.',
+      'Responds when the container has reached the condition. Set no timeout in the client, because this can take days.',
     query: {
       condition: Type.String({
         enum: ['not-running', 'next-exit', 'removed'],

@@ -29,7 +29,7 @@ export const containerStreamOperations = {
     id: 'ContainerLogs',
     summary: 'Get the logs of a container',
     description:
-      'Needs `stdout`, `stderr` or both. With a terminal, the answer is the raw output. Without one, each piece of output has a header of 8 bytes: the stream (1 is stdout, 2 is stderr), three zeros, and the length as a big-endian number of 4 bytes.',
+      'Needs `stdout`, `stderr` or both. With a terminal, the response is the raw output. Without one, each piece of output has a header of 8 bytes: the stream (1 is stdout, 2 is stderr), three zeros, and the length as a big-endian number of 4 bytes.',
     query: {
       ...streams,
       follow: flag('Keep the connection open and stream new output.'),
@@ -45,7 +45,7 @@ export const containerStreamOperations = {
     id: 'ContainerAttach',
     summary: 'Attach to a container',
     description:
-      'Streams the output until the container exits, in the same format as `ContainerLogs`. Needs `stream`, `logs` or both. To write to stdin, send the headers `Connection: Upgrade` and `Upgrade: tcp`: after a 101 answer, the connection carries raw bytes in both directions. Generated clients cannot do that.',
+      'Streams the output until the container exits, in the same format as `ContainerLogs`. Needs `stream`, `logs` or both. To write to stdin, send the headers `Connection: Upgrade` and `Upgrade: tcp`: after a 101 response, the connection carries raw bytes in both directions. Generated clients cannot do that.',
     query: {
       ...streams,
       logs: flag('Begin with the output so far.'),
@@ -72,10 +72,10 @@ export const containerStreamOperations = {
     id: 'ContainerStats',
     summary: 'Get the resource usage of a container',
     description:
-      'Returns the use of CPU, memory, network and disk. Generated clients need `stream=false`: without it, the answer is one JSON object per second, and does not end.',
+      'Returns the use of CPU, memory, network and disk. Generated clients need `stream=false`: without it, the response is one JSON object per second, and does not end.',
     query: {
       stream: flag('Send a sample every second. This is the default.'),
-      'one-shot': flag('With `stream=false`: answer at once, without `precpu_stats`.'),
+      'one-shot': flag('With `stream=false`: respond at once, without `precpu_stats`.'),
     },
     responses: { 200: { description: 'The usage.', schema: ContainerStatsSchema } },
   }),

@@ -23,7 +23,7 @@ const ExecCreateOptionsSchema = struct(
 const ExecStartOptionsSchema = struct(
   'ExecStartOptions',
   {
-    Detach: flag('Answer at once instead of streaming the output.'),
+    Detach: flag('Respond at once instead of streaming the output.'),
     Tty: flag('The same value as when the command was created.'),
   },
   'How to start the command.',

@@ -130,7 +130,7 @@ export const imageOperations = {
     id: 'ImageCreate',
     summary: 'Pull an image',
     description:
-      'Pulls an image from a registry to this host. The answer ends when the image is complete. The nodes of a service pull its image themselves.',
+      'Pulls an image from a registry to this host. The response ends when the image is complete. The nodes of a service pull its image themselves.',
     query: {
       fromImage: text('Name of the image, with the registry before it unless it is Docker Hub.'),
       tag: text('Tag or digest. Without one, the engine pulls all tags.'),

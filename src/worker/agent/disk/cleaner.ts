@@ -96,7 +96,7 @@ export class Cleaner {
       try {
         if ('image' in step) await engine.removeImage(step.image)
         else await engine.removeContainer(step.container)
-        this.#env.log.info({}, `removed ${what} to make room`)
+        this.#env.log.info({}, `removed ${what} to free disk space`)
         done.push(step)
       } catch (error) {
         warnings.push(`could not remove ${what}: ${errorText(error)}`)

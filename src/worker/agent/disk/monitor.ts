@@ -115,7 +115,7 @@ export class DiskMonitor {
   }
 
   /**
-   * Removes all images that Skep has pulled or stored and no service needs, however much room there is.
+   * Removes all images that Skep has pulled or stored and no service needs, however much free space there is.
    * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
    */
   prune(dryRun: boolean): Promise<PruneReport> {
@@ -160,7 +160,7 @@ export class DiskMonitor {
     const pressure = findWorstPressure(disks, this.#pressure)
     if (isDeepStrictEqual(pressure, this.#pressure)) return
     this.#pressure = pressure
-    if (pressure === undefined) this.#env.log.info({}, 'the disks of this node have room again')
+    if (pressure === undefined) this.#env.log.info({}, 'the disks of this node have enough free space again')
     else this.#env.log.warn({}, formatPressure(pressure))
     this.#host.onPressure()
   }

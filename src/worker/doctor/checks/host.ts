@@ -31,7 +31,7 @@ export const hostChecks = [
     }),
   ),
   check('vote', 'isPaused', (isPaused) =>
-    isPaused ? fail('this manager does not vote until its disk has room', spaceFix) : [],
+    isPaused ? fail('this manager does not vote until its disk has free space', spaceFix) : [],
   ),
   check('API', 'openListeners', (urls) =>
     urls.length === 0

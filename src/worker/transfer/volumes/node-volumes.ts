@@ -90,7 +90,7 @@ export class NodeVolumes {
         while ((await inTime(this.#env, freeSpaceCheckMs, settled)) === undefined) {
           const { bytes, inodes } = this.#files.freeSpace(Mountpoint)
           if (bytes === 0 || inodes === 0)
-            throw wrongState('the disk is almost full: make room, or restore on another node')
+            throw wrongState('the disk is almost full: free some space, or restore on another node')
         }
       } finally {
         ended.abort()
