@@ -144,7 +144,8 @@ export function issueApiCertificate(
   },
 ): string {
   const { commonName, names = [], expiryMs } = request
-  const [subject, dates] = [distinguishedName({ commonName }), validity(env.nowMs(), expiryMs)]
+  const subject = distinguishedName({ commonName })
+  const dates = validity(env.nowMs(), expiryMs)
   const uses = [names.length > 0 ? serverAuth : clientAuth]
   return issueLeaf(env, signer, { subject, dates, names, uses }, request.publicKeyDer)
 }

@@ -97,7 +97,9 @@ function spawnWithStreams(path: string, argv: readonly string[], env: NodeJS.Pro
     return own
   }
   try {
-    const [stdin, stdout, stderr] = [connect(), connect(), connect()]
+    const stdin = connect()
+    const stdout = connect()
+    const stderr = connect()
     return {
       pid: spawn(path, argv, env, childEnds),
       stdin: new Socket({ fd: stdin, readable: false }),

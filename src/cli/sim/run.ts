@@ -33,7 +33,8 @@ export async function runSim(options: SimOptions): Promise<void> {
   async function timed(event: 'joined' | 'left', work: () => Promise<void>, hint = ''): Promise<void> {
     const startMs = env.monotonicMs()
     await work()
-    const [nodes, durationMs] = [fleet.size, Math.round(env.monotonicMs() - startMs)]
+    const nodes = fleet.size
+    const durationMs = Math.round(env.monotonicMs() - startMs)
     const seconds = (durationMs / 1000).toFixed(1)
     report({ event, nodes, durationMs }, `${nodes} nodes ${event} in ${seconds} s${hint}`)
   }

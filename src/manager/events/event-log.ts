@@ -168,7 +168,8 @@ export class EventLog implements Companion {
 
   async *#batches(query: EventQuery, lastSeq: number, pending: readonly SwarmEvent[]) {
     const isWanted = (event: SwarmEvent) => (query.tasks || event.type !== 'task') && isWithin(event, query)
-    const [since, until] = [toMs(query.since, 0), toMs(query.until, Number.MAX_SAFE_INTEGER)]
+    const since = toMs(query.since, 0)
+    const until = toMs(query.until, Number.MAX_SAFE_INTEGER)
     for (let seq = -1; ;) {
       const rows = await this.#db.read(
         `SELECT seq, data FROM events WHERE seq > ? AND seq <= ? AND last_ms >= ? AND first_ms <= ? AND kind IN ('objects', ?)

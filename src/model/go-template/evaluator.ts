@@ -174,7 +174,8 @@ class Evaluator {
     const body = this.#templates.get(node.name)
     if (body === undefined) throw this.#error(`template ${goQuote(node.name)} not defined`)
     const value = node.pipe && this.#pipe(node.pipe, dot)
-    const [name, variables] = [this.#name, this.#variables]
+    const name = this.#name
+    const variables = this.#variables
     this.#name = node.name
     this.#variables = [{ name: '$', value }]
     this.#list(body, value)

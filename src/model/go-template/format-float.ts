@@ -87,7 +87,8 @@ function scaled(value: number, places: number): bigint {
   const mantissa = exponent === 0 ? fraction : fraction + 2n ** 52n
   const above = mantissa * 2n ** BigInt(Math.max(0, shift)) * 10n ** BigInt(Math.max(0, places))
   const below = 2n ** BigInt(Math.max(0, -shift)) * 10n ** BigInt(Math.max(0, -places))
-  const [whole, rest] = [above / below, (above % below) * 2n]
+  const whole = above / below
+  const rest = (above % below) * 2n
   return rest > below || (rest === below && whole % 2n === 1n) ? whole + 1n : whole
 }
 

@@ -166,7 +166,8 @@ function slice(value: TemplateValue, ...bounds: readonly TemplateValue[]): Templ
 }
 
 function isEqual(a: TemplateValue, b: TemplateValue): boolean {
-  const [left, right] = [toInteger(a) ?? a, toInteger(b) ?? b]
+  const left = toInteger(a) ?? a
+  const right = toInteger(b) ?? b
   if (a === undefined || b === undefined) return a === b
   if (typeof left !== typeof right) throw incompatible(a, b)
   if (typeof left !== 'object' || typeof right !== 'object') return left === right
@@ -193,7 +194,8 @@ function isSameStruct(a: TemplateStruct, b: TemplateStruct): boolean {
 }
 
 function isLess(a: TemplateValue, b: TemplateValue): boolean {
-  const [left, right] = [toInteger(a) ?? a, toInteger(b) ?? b]
+  const left = toInteger(a) ?? a
+  const right = toInteger(b) ?? b
   const isBasic = (value: TemplateValue) => value !== undefined && typeof value !== 'object'
   if (!isBasic(left) || !isBasic(right)) throw new Error('invalid type for comparison')
   if (typeof left !== typeof right) throw incompatible(a, b)

@@ -102,7 +102,8 @@ export function expandContainerSpec(
   context: TemplateContext,
   readSecret: (id: string) => string = () => '',
 ): ContainerSpec {
-  const [struct, steps] = [buildStruct(context, '*template.Context'), new Steps(mostSteps.spec)]
+  const struct = buildStruct(context, '*template.Context')
+  const steps = new Steps(mostSteps.spec)
   const expand = expander(struct, steps, functions)
   const expandValue: Expand = (source) => {
     if (!secretAction.test(source)) return expand(source)

@@ -16,6 +16,7 @@ function similarity(a: string, b: string): number {
     const text = `.${name.slice(0, comparedCharacters)}`
     return new Set(Array.from(text, (_, at) => text.slice(at, at + 2)))
   }
-  const [left, right] = [listPairs(a), listPairs(b)]
+  const left = listPairs(a)
+  const right = listPairs(b)
   return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
 }

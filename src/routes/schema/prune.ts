@@ -22,7 +22,9 @@ const PrunedNodeSchema = responseStruct(
       "The built images that were deleted from Skep's own data, or would be.",
     ),
     storedBytes: int64("Size of all built images in Skep's own data before the request."),
-    containers: int64('Number of containers of ended tasks. They are removed only from a node that is low on disk space.'),
+    containers: int64(
+      'Number of containers of ended tasks. They are removed only from a node that is low on disk space.',
+    ),
     freedBytes: optional(
       int64('The disk space that was freed. For a dry run, an estimate that leaves out shared layers.'),
     ),

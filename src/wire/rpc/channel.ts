@@ -80,7 +80,8 @@ export class CallChannel {
    */
   async read(type: number, maxBytes: number, mayFail = false): Promise<CallFrame> {
     const header = await this.#header
-    const [found, length] = [header.readUInt8(0), header.readUInt32BE(1)]
+    const found = header.readUInt8(0)
+    const length = header.readUInt32BE(1)
     const isFailure = mayFail && found === FrameType.Failure
     if (found !== type && !isFailure && !(found === FrameType.End && type === FrameType.Chunk))
       this.close(new Error('it does not follow the protocol'))

@@ -811,7 +811,9 @@ export class KernelDataPath implements DataPath {
     // Nothing watches the rules of an unused host. If iptables fails, the repair of the host's rules reports that.
     if (this.#isUnused) this.#userRules = undefined
     else this.#userRules ??= await new Iptables(this.#kernel).readUserRules().catch(() => undefined)
-    const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
+    const tables = this.#tables
+    const underlay = this.#underlay
+    const input = this.#meshInput()
     const isIncomplete = tables === undefined
     const hadTunnel = this.#tunnel.isNeeded
     await this.#tunnel.update({
@@ -840,7 +842,8 @@ export class KernelDataPath implements DataPath {
 
   /** Reserves the published ports. Returns the last reservation if it still fits, so that its rules are reused too. */
   #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
-    const [last, gateway] = [this.#reservation, input?.gateway]
+    const last = this.#reservation
+    const gateway = input?.gateway
     const ports = input === undefined ? [] : listPortsToReserve(input)
     const mustRetry = this.#hasSharedFailure || this.#ports.conditions.length > 0
     if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))

@@ -50,7 +50,8 @@ export class SavedGateway {
    */
   open(settings: GatewaySettings): Promise<{ readonly gateway: Gateway; readonly isNew: boolean }> {
     return this.#changes.run(async () => {
-      const [old, wasOpen] = [this.#current, this.#isOpen]
+      const old = this.#current
+      const wasOpen = this.#isOpen
       this.#isOpen = true
       if (old !== undefined && isDeepStrictEqual(old.settings, settings))
         return { gateway: old, isNew: !wasOpen }

@@ -37,7 +37,8 @@ export async function execInContainer(
     signal,
   })
   const budget = new Budget(env, outputBytes)
-  const [stdout, stderr] = [new StringDecoder(), new StringDecoder()]
+  const stdout = new StringDecoder()
+  const stderr = new StringDecoder()
   for await (const frames of readFrames(body)) {
     for (const { stream, data } of frames) {
       if (stream === 1) onOutput?.(stdout.write(data))

@@ -112,7 +112,8 @@ export class BackupAttempt {
     const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
     const published = await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
     if (plan.kind !== 'data') return result
-    const [subject, generation] = [getBackupSubject(plan), this.#target.former?.length ?? 0]
+    const subject = getBackupSubject(plan)
+    const generation = this.#target.former?.length ?? 0
     return { ...result, snapshot: { id: published.id, generation, subject, ...this.#copiedAt } }
   }
 

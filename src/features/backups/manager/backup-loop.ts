@@ -178,7 +178,9 @@ export function createBackupLoop(
         }
         const getNeededPlanIds = memoize((tx: Tx) => new Set(listBackupPlans(tx, tryKey).map(({ id }) => id)))
         const update = (tx: Tx, id: string) => {
-          const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), getNeededPlanIds(tx).has(id)]
+          const job = tx.backups.get(id)
+          const plan = plans.get(id)
+          const isNeeded = getNeededPlanIds(tx).has(id)
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })
           if (job !== undefined && !isNeeded && !queue.errors.isSuspect(id)) retire(tx, id)
           // A rebuild finds a replica's first backup only if the saved swarm has its service.

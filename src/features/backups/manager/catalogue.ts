@@ -51,7 +51,8 @@ type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
-    const [changes, lookUps] = [newQueue(), newQueue(backoff)]
+    const changes = newQueue()
+    const lookUps = newQueue(backoff)
 
     async function lookUp(copy: LocalVolume): Promise<void> {
       const { setAtMs } = requireTarget(view)

@@ -121,7 +121,9 @@ export function createFailoverLoop(manager: ManagerContext): LoopFactory {
     /** Begins a replica's restore if it is due. @returns the obstacle, if there is one. */
     async function tryFailover(plan: FailoverPlan): Promise<string | undefined> {
       const { env, store, view } = manager
-      const [node, outage, nowMs] = [view.nodes.get(plan.nodeId), outages.get(plan.nodeId), env.monotonicMs()]
+      const node = view.nodes.get(plan.nodeId)
+      const outage = outages.get(plan.nodeId)
+      const nowMs = env.monotonicMs()
       if (node === undefined)
         return `${plan.hostname} was removed, so Skep cannot check that its host is silent`
       if (outage === undefined || plan.copies.some(({ source }) => findActiveMove(view, source)?.restore))

@@ -121,7 +121,8 @@ function checkReadiness(view: View, plan: FailoverPlan, nowMs: number): Findings
 
 function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const { id, nodeId, hostname, delayMs } = plan
-  const [services, names] = [[parseServiceName(id)], plan.copies.map(({ source }) => source)]
+  const services = [parseServiceName(id)]
+  const names = plan.copies.map(({ source }) => source)
   const warn = (text: string) => ({ warnings: [{ text, services }] })
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
   if (state !== 'down') return checkReadiness(view, plan, nowMs)

@@ -56,7 +56,8 @@ async function createRepository(view: View, key: string | undefined, ownNode: Ca
   const target = rekeyedTarget(view, key)
   if (target === undefined) return
   // A container cannot mount a directory that does not exist yet, so it gets the parent.
-  const [url, directory] = [posix.dirname(target.url), posix.basename(target.url)]
+  const url = posix.dirname(target.url)
+  const directory = posix.basename(target.url)
   const repository = {
     ...repositoryAccess(target, swarmRepository),
     url,

@@ -93,7 +93,8 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
   }
 
   function countDown(tx: Tx, id: string): void {
-    const [copy, loss] = [tx.localVolumes.get(id), losses.get(id)]
+    const copy = tx.localVolumes.get(id)
+    const loss = losses.get(id)
     if (copy?.lease === undefined || loss === undefined) return
     const { lease, nodeId } = copy
     if ((tx.nodes.get(nodeId)?.status.sinceMs ?? loss.sinceMs) !== loss.sinceMs) return

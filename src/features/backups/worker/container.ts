@@ -235,7 +235,8 @@ export async function sealMounts(
 async function isAt(source: string, mounted: string): Promise<boolean> {
   const handle = await open(source, O_PATH)
   try {
-    const [wanted, found] = [await handle.stat({ bigint: true }), await stat(mounted, { bigint: true })]
+    const wanted = await handle.stat({ bigint: true })
+    const found = await stat(mounted, { bigint: true })
     const location = await readlink(`/proc/self/fd/${handle.fd}`)
     return location === source && wanted.dev === found.dev && wanted.ino === found.ino
   } finally {

@@ -111,7 +111,8 @@ export class Leases {
   async #renew(signal: AbortSignal): Promise<void> {
     const { env, managers } = this.#context
     await this.#resumed
-    const [sinceMs, reported] = [env.monotonicMs(), this.#secured]
+    const sinceMs = env.monotonicMs()
+    const reported = this.#secured
     const granted = await managers.call(renewLeasesCall, reported, { signal })
     const isWatched = await this.#activate(granted.map((lease) => ({ ...lease, sinceMs, isRenewed: true })))
     const isSaved = isDeepStrictEqual(granted, reported) || (await this.#save(granted))

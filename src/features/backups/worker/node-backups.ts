@@ -169,7 +169,8 @@ export class NodeBackups {
   async #prepare({ containerId, command }: BackupArgs<'prepare'>, signal: AbortSignal): Promise<null> {
     let errors = ''
     const onError = (text: string) => (errors = (errors + text).slice(-loggedErrorChars))
-    const [api, Cmd] = [new EngineApi(this.#host.engine), ['sh', '-c', command]]
+    const api = new EngineApi(this.#host.engine)
+    const Cmd = ['sh', '-c', command]
     const exitCode = await execInContainer(this.#env, api, containerId, { Cmd }, { signal, onError })
     if (exitCode === 0) return null
     this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')

@@ -316,7 +316,8 @@ export class Restic {
   /** Runs `restic restore` for one file or directory. @returns its size in bytes. */
   async #extract(id: string, path: string, flags: readonly string[]): Promise<number> {
     // Restore the directory from its parent. restic does not restore the owner of a restore's root.
-    const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
+    const parent = posix.dirname(path)
+    const pattern = posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')
     const args = ['restore', `${id}:${parent}`, '--no-lock', '--include', `/${pattern}`, ...flags]
     // restic skips the files of an earlier attempt once it has compared their contents, and counts them apart.
     const { total_bytes: fetched = 0, bytes_skipped: skipped = 0 } = await this.#copy(args)

@@ -23,7 +23,8 @@ export async function callCsi<M extends CsiMethod>(
   signal.throwIfAborted()
   const [service = '', name = ''] = method.split('/')
   const { requestType = '', responseType = '' } = root.lookupService(service).methods[name] ?? {}
-  const [input, output] = [root.lookupType(requestType), root.lookupType(responseType)]
+  const input = root.lookupType(requestType)
+  const output = root.lookupType(responseType)
   const client = new grpc.Client(`unix://${socketPath}`, grpc.credentials.createInsecure(), {
     'grpc.enable_channelz': 0,
     'grpc.use_local_subchannel_pool': 1,

@@ -48,7 +48,8 @@ export class SiteFeed implements SiteSource {
 
 function concernsSites(view: View, change: Change): boolean {
   if (change.table === 'nodes') {
-    const [before, after] = [change.before?.dataPath, change.after?.dataPath]
+    const before = change.before?.dataPath
+    const after = change.after?.dataPath
     return (
       before?.gateway !== after?.gateway || !isDeepStrictEqual(before?.hostAddresses, after?.hostAddresses)
     )

@@ -89,7 +89,8 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
   for (const [series, requests] of counters) {
     const [, labels, id] = /^traefik_router_requests_total\{(.*\brouter="site-(\w+)-.*)\}/.exec(series) ?? []
     if (labels === undefined || id === undefined || requests === 0) continue
-    const [code, isWaitService] = [parseStatusCode(series), labels.includes('service="wait-')]
+    const code = parseStatusCode(series)
+    const isWaitService = labels.includes('service="wait-')
     const isBounced = bounces.includes(code)
     // The duration of a WebSocket or an event stream is not a wait.
     const hasWaited = isWaitService && !isBounced && labels.includes('protocol="http"')

@@ -27,7 +27,8 @@ const pollBackoff = { firstMs: 10, maxMs: 100 }
 const markerStatus = 418
 const maxMetricsBytes = 48 * 2 ** 20
 const greetingMs = 2000
-const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
+const SOL_SOCKET = 1
+const SO_REUSEADDR = 2
 
 /**
  * Connects skepd to the container of a proxy: it writes the file with the routes, and responds to ACME challenges. Its

@@ -194,7 +194,8 @@ function* routeEntries(
   ].entries()) {
     const { rank, conditions, service, middlewares } = clientRoute
     const handler = { service, middlewares: [...middlewares, ...retries] }
-    const [rule, priority] = [[prefixRule(prefix), ...conditions].join(' && '), computePriority(prefix, rank)]
+    const rule = [prefixRule(prefix), ...conditions].join(' && ')
+    const priority = computePriority(prefix, rank)
     if (rank === 'probe') {
       // A probe does not count as a visit, and uses only the site's main port.
       yield* [...onSitePorts(`probe-${name}`, site, { rule, priority, ...handler })].slice(0, 1)

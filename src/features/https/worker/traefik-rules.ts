@@ -60,7 +60,8 @@ export function dotSegmentsRule(host: string): string {
   return `${hostRule(host)} && ${matcher('PathRegexp', `(?i)${slash}${dot}{1,2}${segmentEnd}`)}`
 }
 
-const [isGet, isPost] = [matcher('Method', 'GET'), matcher('Method', 'POST')]
+const isGet = matcher('Method', 'GET')
+const isPost = matcher('Method', 'POST')
 const hasHeader = (name: string, pattern: string) => matcher('HeaderRegexp', name, pattern)
 
 /**

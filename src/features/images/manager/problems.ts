@@ -68,7 +68,8 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
 export function findImageWarnings(view: View, service: Service): readonly Warning[] {
   const { spec, previousSpec } = service
   const { Name: name } = spec
-  const [digest, previous] = [getLocalDigest(spec), getLocalDigest(previousSpec)]
+  const digest = getLocalDigest(spec)
+  const previous = getLocalDigest(previousSpec)
   const risks = listSpecsInUse(view, service).flatMap((used) => {
     const image = view.localImages.get(getLocalDigest(used))
     const risk = image && describeRisk(view, image)

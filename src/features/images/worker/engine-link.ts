@@ -81,7 +81,8 @@ export class RegistryLink implements EngineLink {
       await useOnce(`${session.name}@${digest}`)
     })
     if (isPulled) return
-    const [name, suffix] = [`127.0.0.1:0/${repository}`, `:${stripAlgorithm(digest)}`]
+    const name = `127.0.0.1:0/${repository}`
+    const suffix = `:${stripAlgorithm(digest)}`
     await this.#withReference(name, suffix, async () => {
       await this.#images.load(streamArchive(source, name + suffix), signal)
       await useOnce(name + suffix)

@@ -49,7 +49,8 @@ export class LeaderLossNotifier implements LeaderWatch {
 
   #announce(): void {
     const { nodeId, pauseReason, remember } = this.#node
-    const [cluster, node] = [this.#view && getCluster(this.#view), this.#view?.nodes.get(nodeId)]
+    const cluster = this.#view && getCluster(this.#view)
+    const node = this.#view?.nodes.get(nodeId)
     if (!this.#queue.delete(key) || cluster?.notify === undefined || node === undefined) return
     const isLost = this.#isLost === true
     const isReminder = isLost && this.#node.isAnnounced()

@@ -21,7 +21,8 @@ export function scheduleJob(
   nowMs: number,
   before?: Service,
 ): Required<Pick<Service, 'cron' | 'updateStatus'>> | undefined {
-  const [rules, former] = [parseCronRules(spec.Labels), parseCronRules(before?.spec.Labels)]
+  const rules = parseCronRules(spec.Labels)
+  const former = parseCronRules(before?.spec.Labels)
   if (rules === undefined) return undefined
   const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
   const kept = isSame && !before?.isStopped ? before?.cron?.handled : undefined

@@ -214,7 +214,8 @@ class ServiceView {
 
   #loadGain(from: NodeInfo, to: NodeInfo, level: number): Gain | undefined {
     if (this.#requirements.strategy !== 'spread') {
-      const [a, b] = [from.active, to.active]
+      const a = from.active
+      const b = to.active
       if (a - b < Math.max(leastTasks, Math.ceil(a * leastPart))) return undefined
       return {
         level,
@@ -222,7 +223,8 @@ class ServiceView {
         reason: `${getHostname(from.node)} runs ${formatCount(a, 'task')}, ${getHostname(to.node)} runs ${b}`,
       }
     }
-    const [a, b] = [from.reservedFraction, to.reservedFraction]
+    const a = from.reservedFraction
+    const b = to.reservedFraction
     // Skip the move if the nodes' reserved fractions are nearly equal, or if it would leave the target fuller than the
     // source.
     if (a - b < minReservedGap || a - this.#getReservedFraction(from) < b + this.#getReservedFraction(to))

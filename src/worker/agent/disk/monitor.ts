@@ -100,7 +100,8 @@ export class DiskMonitor {
   check(): void {
     if (this.#stopped.signal.aborted) return
     this.#notePressure()
-    const [cleaner, above] = [this.#cleaner, this.cleanAbovePercent]
+    const cleaner = this.#cleaner
+    const above = this.cleanAbovePercent
     if (cleaner === undefined || above === undefined || this.#isCleaning || this.#isBelow(above)) return
     if (this.#host.engine?.isPulling === true && this.#pressure === undefined) return
     const facts = [this.#host.engine?.pulls, this.#pressure, above]

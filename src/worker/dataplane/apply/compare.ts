@@ -68,7 +68,8 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
  */
 function switchesPath({ link }: EntryOf<'link'>, next: NetworkEntry | undefined): boolean {
   if (link.kind !== 'vxlan' || next?.kind !== 'link' || next.link.kind !== 'vxlan') return false
-  const [from, to] = [link.local, next.link.local]
+  const from = link.local
+  const to = next.link.local
   if (isIpv6(from) || isIpv6(to) || isTunnelAddress(from) === isTunnelAddress(to)) return false
   return isSame({ ...next, link: { ...link, local: to } }, next)
 }

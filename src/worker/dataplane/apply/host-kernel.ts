@@ -153,7 +153,8 @@ class HostKernel extends HostCommandRunner implements Kernel {
           libc.socket(family, SOCK_RAW_NONBLOCK_CLOEXEC, IPPROTO_RAW),
         )
         for (const tickle of some) {
-          const [packet, address] = [ticklePacket(tickle), socketAddress(tickle.to.address)]
+          const packet = ticklePacket(tickle)
+          const address = socketAddress(tickle.to.address)
           await sendInPool(fd, packet, packet.length, 0, address, address.length)
         }
       } catch (error) {

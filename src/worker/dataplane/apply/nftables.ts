@@ -112,7 +112,8 @@ function buildEdit(address: string, before: string, desired: string): Edit {
     const rules = desired.slice(kept.length, -'}\n'.length)
     return { last: rules.replace(/^(?=.)/gm, `add ${address.replace('chain', 'rule')} `) }
   }
-  const [old, next] = [parseElements(before), parseElements(desired)]
+  const old = parseElements(before)
+  const next = parseElements(desired)
   const command = (verb: string, elements: readonly string[]) =>
     elements.length === 0 ? '' : `${verb} ${address.replace(/^\S+/, 'element')} { ${elements.join(', ')} }\n`
   const keys = [...old].filter((element) => !next.has(element)).map((element) => element.replace(/ : .*/, ''))

@@ -7,7 +7,10 @@ import { ipBytes } from '../netlink/messages.js'
  */
 export type Tickle = Tuple
 
-const [IPPROTO_TCP, hopLimit, tcpBytes, SYN_ACK] = [6, 64, 20, 0x12]
+const IPPROTO_TCP = 6
+const hopLimit = 64
+const tcpBytes = 20
+const SYN_ACK = 0x12
 
 /**
  * Returns the IP packet of a tickle. It is a SYN-ACK, which TCP acknowledges whatever its sequence number (RFC 5961,

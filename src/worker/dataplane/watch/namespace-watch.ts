@@ -78,7 +78,8 @@ export class NamespaceWatch {
    */
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()
-    const [entries, isOverrun] = [this.#entries, this.#isOverrun]
+    const entries = this.#entries
+    const isOverrun = this.#isOverrun
     this.#entries = new EntryChanges(this.#hostDevices)
     this.#isOverrun = false
     if (isOverrun) {

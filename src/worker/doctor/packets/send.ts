@@ -30,7 +30,9 @@ export const smallBytes = 64
 
 const NONBLOCK_CLOEXEC = 0x800 | 0x8_0000
 const socketTypes = { tcp: 1, udp: 2, icmp: 3 }
-const [SOL_SOCKET, SO_REUSEADDR, IP_PMTUDISC_DO] = [1, 2, 2]
+const SOL_SOCKET = 1
+const SO_REUSEADDR = 2
+const IP_PMTUDISC_DO = 2
 const ipv4 = {
   domain: AF_INET,
   any: '0.0.0.0',

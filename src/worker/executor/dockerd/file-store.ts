@@ -110,7 +110,8 @@ async function writeTree(target: string, entries: readonly ShippedEntry[], root:
     if (kind === 'directory') await mkdir(path, { mode: 0o700 })
     else if (kind === 'link') await symlink(data, path)
     else await writeFile(path, data, { mode: 0o600, flag: 'wx' })
-    const [uid, gid] = [root.uid + entry.uid, root.gid + entry.gid]
+    const uid = root.uid + entry.uid
+    const gid = root.gid + entry.gid
     if (uid !== process.getuid?.() || gid !== process.getgid?.())
       await lchown(path, uid, gid).catch(explainOwner)
     // Directories stay writable for their owner, so that a non-root daemon can fill and remove them.

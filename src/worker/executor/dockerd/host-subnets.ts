@@ -9,7 +9,8 @@ export interface UsedSubnet {
 
 /** True if two subnets overlap. False if either is not a valid subnet. */
 export function doOverlap(a: string, b: string): boolean {
-  const [left, right] = [parseIpSubnet(a), parseIpSubnet(b)]
+  const left = parseIpSubnet(a)
+  const right = parseIpSubnet(b)
   return left !== undefined && right !== undefined && doSubnetsOverlap(left, right)
 }
 

@@ -11,7 +11,8 @@ import { measure } from './walk.js'
 // `nosymfollow PID DIR...` (see `process.ts`). It uses file descriptors 0 and 1 directly, because touching
 // `process.stdin` or `process.stdout` would make them non-blocking.
 
-const [stdin, stdout] = [0, 1]
+const stdin = 0
+const stdout = 1
 const [command, operand = '', ...more] = process.argv.slice(2)
 const root = Buffer.from(operand).toString('latin1')
 

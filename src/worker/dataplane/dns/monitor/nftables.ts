@@ -13,7 +13,8 @@ const subsystem = 10
 const familyIp = 2
 const NLM_F_CREATE_APPEND = 0x400 | 0x800
 const NLA_F_NESTED = 0x8000
-const [batchBegin, batchEnd] = [16, 17]
+const batchBegin = 16
+const batchEnd = 17
 const hooks = { prerouting: 0, output: 3 }
 
 /** One statement of an nftables rule, as encoded expressions. */

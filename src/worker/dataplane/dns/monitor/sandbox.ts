@@ -115,7 +115,8 @@ export class ServedSandbox {
 
   async #open(): Promise<void> {
     try {
-      const [udp, tcp] = [await this.#listen(bindUdp), await this.#listen(listenTcp)]
+      const udp = await this.#listen(bindUdp)
+      const tcp = await this.#listen(listenTcp)
       this.#commit(buildRedirectRules({ udp, tcp }))
     } catch (error) {
       await this.#close()
