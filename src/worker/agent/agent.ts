@@ -91,7 +91,7 @@ const lastReportMs = 1000
 /** How long a stop waits for the leader's acknowledgement. Long enough for an election. */
 const stopNoticeMs = 2000
 /** How long a stopping agent waits for the engine, which `docker.socket` may be starting again. */
-const lastQuestionMs = 5000
+const lastEngineCallMs = 5000
 /** How long a leaving node tries to reach a manager to notify it. */
 const lastSessionMs = 3000
 /** How long tasks have to stop when the node leaves; then their containers are removed by force. */
@@ -232,7 +232,7 @@ export class Agent {
         const hasTasks = [...worker.managers.values()].some(
           ({ task }) => task.serviceId !== undefined && isLive(task),
         )
-        const actual = scope === 'daemon' && hasTasks ? await this.#checkedScope(session) : scope
+        const actual = scope === 'daemon' && hasTasks ? await this.#detectStopScope(session) : scope
         await this.#announceStop(session, actual)
       },
       ({ worker }) => worker.close(),
@@ -244,17 +244,20 @@ export class Agent {
    * Returns whether only skepd stops, or the containers too. In the first case, the managers wait minutes before they
    * reschedule.
    */
-  async #checkedScope(session: SessionClient): Promise<StopScope> {
+  async #detectStopScope(session: SessionClient): Promise<StopScope> {
     const mayRun = this.#options.executor.mayRunTasks?.()
     try {
-      return mayRun && (await inTime(this.#env, lastQuestionMs, mayRun)) === false ? 'engine' : 'daemon'
+      if (mayRun === undefined) return 'daemon'
+      // If the engine does not respond in time, assume that the containers keep running.
+      const keepsRunning = (await inTime(this.#env, lastEngineCallMs, mayRun)) ?? true
+      return keepsRunning ? 'daemon' : 'engine'
     } catch (error) {
       session.send({ type: 'leave', reason: errorText(error) })
       return 'engine'
     }
   }
 
-  /** Tells the leader that this daemon is stopping, again in each new session, and waits briefly for its commit. */
+  /** Tells the leader that this daemon is stopping, and waits briefly for the acknowledgement. New sessions repeat it. */
   async #announceStop(session: SessionClient, scope: StopScope): Promise<void> {
     const acknowledged = new Promise<true>((resolve) => {
       this.#stopNotice = { scope, onAcknowledged: () => resolve(true) }
@@ -331,7 +334,7 @@ export class Agent {
           const acknowledge = () => session.send({ type: 'network-ack', revision })
           if (proxies === undefined) acknowledge()
           else proxies.setTables(applied, acknowledge)
-          // Reports changes at once, for example that a program on the host is using a published port.
+          // Reports changes at once, for example that a process on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
           else void this.#reportNewConditions()
         },
@@ -440,7 +443,7 @@ export class Agent {
     await this.#running?.worker.requireUnused(...args)
   }
 
-  /** Answers the leader's questions before it stops a task. */
+  /** Handles the checks that the leader runs on a node before it replaces a task. */
   get handlers(): readonly Handler[] {
     const worker = () => {
       if (this.#running === undefined) throw new SwarmError('Unavailable', 'the agent has not started')
@@ -471,7 +474,7 @@ export class Agent {
   /** Sends the managers an updated node description and overlay networking status, if either has changed. */
   redescribe(): void {
     const session = this.#running?.session
-    if (session !== undefined && this.#stopped === undefined) void this.#describeTo(session)
+    if (session !== undefined && this.#stopped === undefined) void this.#sendDescription(session)
   }
 
   async #end(
@@ -544,18 +547,18 @@ export class Agent {
   }
 
   async #reportNewConditions(): Promise<void> {
-    if (!isDeepStrictEqual((await this.#options.findConditions?.()) ?? [], this.#facts.conditions ?? []))
-      this.redescribe()
+    const conditions = (await this.#options.findConditions?.()) ?? []
+    if (!isDeepStrictEqual(conditions, this.#facts.conditions ?? [])) this.redescribe()
   }
 
   async #describe(): Promise<NodeFacts> {
     const { executor, hostname, describe, network, findConditions } = this.#options
-    const own = {
+    const base = {
       ...(await executor.describe()),
       ...this.#helpers.clusterVolumes?.description,
       Hostname: hostname,
     }
-    const description = describe?.(own) ?? own
+    const description = describe?.(base) ?? base
     // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
     if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
@@ -580,11 +583,12 @@ export class Agent {
     })
     const problem = this.#driverProblem
     this.#networkFacts = network.description
-    const ofDriver = problem !== undefined && {
-      problem,
-      ...(problem === untriedDriver && { cause: 'untried' as const }),
+    let dataPath = this.#networkFacts
+    // The data path's own problem takes precedence over that of the engine's network driver.
+    if (dataPath.problem === undefined && problem !== undefined) {
+      dataPath = { ...dataPath, problem }
+      if (problem === untriedDriver) dataPath = { ...dataPath, cause: 'untried' }
     }
-    const dataPath = { ...this.#networkFacts, ...(this.#networkFacts.problem === undefined && ofDriver) }
     return { ...facts, dataPath: boundedDescription(dataPath) }
   }
 
@@ -600,14 +604,14 @@ export class Agent {
     this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
       for (const manager of this.tasks) manager.checkInterfaces()
       void this.#findPlugins()
-      void this.#describeTo(session).finally(() => {
+      void this.#sendDescription(session).finally(() => {
         if (this.#stopped === undefined) this.#describeLater(session)
       })
     })
   }
 
   /** Sends the node's description if it has changed. Calls are serialized to keep their order. Never rejects. */
-  #describeTo(session: SessionClient): Promise<void> {
+  #sendDescription(session: SessionClient): Promise<void> {
     return this.#descriptions.run(async () => {
       try {
         const facts = await this.#describe()

@@ -56,13 +56,13 @@ export class EngineProxy {
 
   readonly #env: Env
   readonly #engine: HostEngine
-  readonly #taskOf: (containerId: string) => ContainerOwner | undefined
+  readonly #findTask: (containerId: string) => ContainerOwner | undefined
 
-  /** @param taskOf returns the local task that owns the container with this full ID. */
-  constructor(env: Env, engine: HostEngine, taskOf: (containerId: string) => ContainerOwner | undefined) {
+  /** @param findTask returns the local task that owns the container with this full ID. */
+  constructor(env: Env, engine: HostEngine, findTask: (containerId: string) => ContainerOwner | undefined) {
     this.#env = env
     this.#engine = engine
-    this.#taskOf = taskOf
+    this.#findTask = findTask
   }
 
   /** @throws {SwarmError} PermissionDenied if the request is not allowed. */
@@ -73,7 +73,7 @@ export class EngineProxy {
     if (!calls.some(([name, verbs]) => name === method && verbs.test(verb)))
       throw refusal(`other nodes may not request ${method} ${path}`)
     const containerId = kind === 'exec' ? await this.#containerOfExec(id) : id
-    const owner = this.#taskOf(containerId)
+    const owner = this.#findTask(containerId)
     if (owner === undefined) throw refusal(`container ${containerId} does not belong to a task of this node`)
     this.#env.log.info({ task: owner.task.id, method, path }, 'a manager sends a request to the engine')
     return { owner, verb }

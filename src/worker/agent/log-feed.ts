@@ -78,7 +78,7 @@ export class LogFeed {
       for await (const messages of log.messages) {
         for (const message of messages) {
           this.#put(name(message))
-          if (this.#creditBytes <= 0) await this.#credited()
+          if (this.#creditBytes <= 0) await this.#awaitCredit()
           if (this.#signal.aborted) return
         }
       }
@@ -102,7 +102,7 @@ export class LogFeed {
       const { owner, untilNs } = next
       for (const message of owner.queue.take(untilNs)) {
         this.#put(message)
-        if (this.#creditBytes <= 0) await this.#credited()
+        if (this.#creditBytes <= 0) await this.#awaitCredit()
         if (this.#signal.aborted) break
       }
       if (this.#signal.aborted) break
@@ -123,7 +123,7 @@ export class LogFeed {
   }
 
   /** Resolves when flow control allows the next message. */
-  async #credited(): Promise<void> {
+  async #awaitCredit(): Promise<void> {
     // Flush first, because the reader extends the flow control window only for messages that it has received.
     this.#flush()
     await this.#creditChange.until(() => this.#creditBytes > 0, this.#signal)

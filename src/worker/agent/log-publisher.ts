@@ -56,14 +56,14 @@ export class LogPublisher {
       starts: decodeLogStarts(message.starts),
     }
     this.#subscriptions.set(subscriptionId, subscription)
-    const reads = [...this.#managers()].flatMap((manager) => this.#join(subscription, manager))
+    const reads = [...this.#managers()].flatMap((manager) => this.#openLog(subscription, manager))
     if (options.follow) {
       for (const read of reads) feed.follow(read)
       return
     }
-    const end = (all: readonly string[]) => {
+    const end = (errorTexts: readonly string[]) => {
       if (abort.signal.aborted) return
-      const errors = all.slice(0, maxLogErrors).map((text) => cutText(text, maxStatusTextLength))
+      const errors = errorTexts.slice(0, maxLogErrors).map((text) => cutText(text, maxStatusTextLength))
       this.#subscriptions.delete(subscriptionId)
       this.#channel.send({ type: 'log-end', subscriptionId, errors })
     }
@@ -89,12 +89,12 @@ export class LogPublisher {
   taskStarted(manager: TaskManager): void {
     for (const subscription of this.#subscriptions.values()) {
       if (!subscription.message.options.follow) continue
-      for (const read of this.#join(subscription, manager)) subscription.feed.follow(read)
+      for (const read of this.#openLog(subscription, manager)) subscription.feed.follow(read)
     }
   }
 
   /** Returns a list with just this task's log, or an empty list if the subscription does not cover the task. */
-  #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
+  #openLog({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
     const { id, serviceId, nodeId } = manager.task
     if (serviceId === undefined || nodeId === undefined) return []
     const isSelected = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)

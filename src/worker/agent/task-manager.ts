@@ -11,14 +11,7 @@ import { errorText } from '../../model/errors.js'
 import { anonymousName } from '../../model/volumes/local-volumes.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
-import {
-  receivesTraffic,
-  hasKeptVolume,
-  isDesired,
-  isMonitored,
-  isServing,
-  getPortFault,
-} from '../../model/tasks/task-predicates.js'
+import { receivesTraffic, hasKeptVolume, isDesired, isMonitored, isServing, getPortFault } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataChecker } from '../data/checker.js'
@@ -32,13 +25,13 @@ type Act = Extract<Step, { readonly kind: 'act' }>
 export interface TaskGate {
   /** Resolves when the task may take this step. Rejects if the signal aborts. */
   pass(task: AssignedTask, step: 'start' | 'shutdown', signal: AbortSignal): Promise<void>
-  /** Whether the feature has paused the task's container. That needs no attention. */
+  /** Whether the feature has paused the task's container. Such a pause is not reported as a problem. */
   hasPaused(task: AssignedTask): boolean
 }
 
 /** The functions that a task manager needs from the worker. */
 export interface TaskManagerHost {
-  /** Its keys are task IDs, and its retry is `TaskManager.resume`. */
+  /** Handles the unexpected errors of steps, by task ID. It retries a step by calling `TaskManager.resume`. */
   readonly errors?: ErrorBoundary
   readonly gate?: TaskGate | undefined
   readonly meter?: Meter
@@ -95,7 +88,7 @@ export class TaskManager {
   #isSeenRunning = false
   /** See `TaskReport.isStopped`. */
   #isStopped: boolean
-  /** Settles when the engine has answered all calls of `keepStopped`. */
+  /** Settles when the engine has responded to all calls of `keepStopped`. */
   #stopRequests: Promise<unknown> = Promise.resolve()
   #closed = false
   readonly #statusChange = new Condition()
@@ -117,8 +110,10 @@ export class TaskManager {
     this.#isStopped = status.isStopped === true
     this.#listening = new ListeningWatch(env, (portWait) => this.#reportServing(portWait))
     this.#health = new HealthTimer(env, {
-      isRunning: async () =>
-        ((await this.#controller?.containerStatus().catch(() => undefined))?.pid ?? 0) > 0,
+      isRunning: async () => {
+        const container = await this.#controller?.containerStatus().catch(() => undefined)
+        return hasProcess(container)
+      },
       onHealthy: () => this.#amend({ isHealthy: true }, this.#status.timestampMs),
     })
   }
@@ -185,10 +180,11 @@ export class TaskManager {
       this.#amend({ proxy: isFrozen ? { frozen: true } : {} }, timestampMs)
   }
 
-  /** Returns the resources that the container uses, or undefined if the host does not tell. */
+  /** Returns the resources that the container uses, or undefined if they cannot be measured. */
   async measure(): Promise<Counters | undefined> {
     try {
-      return (await this.#host.meter?.measure(measurable([this])))?.tasks.get(this.#task.id)
+      const reading = await this.#host.meter?.measure(measurable([this]))
+      return reading?.tasks.get(this.#task.id)
     } catch (error) {
       this.#env.log.debug({ task: this.#task.id, err: error }, 'cannot measure the task')
       return undefined
@@ -317,7 +313,7 @@ export class TaskManager {
   async #run(): Promise<void> {
     while (!this.#closed) {
       try {
-        await this.#once()
+        await this.#runStep()
       } catch (error) {
         // An error must not end the loop, or the task would be stuck.
         const { errors } = this.#host
@@ -326,17 +322,17 @@ export class TaskManager {
           await this.#backOff()
         } else {
           errors.fail(this.#task.id, error)
-          await this.#woken()
+          await this.#waitForWake()
         }
       }
     }
   }
 
-  #woken(): Promise<void> {
+  #waitForWake(): Promise<void> {
     return new Promise((resolve) => (this.#wake = resolve))
   }
 
-  async #once(): Promise<void> {
+  async #runStep(): Promise<void> {
     // Reuses the `AbortController` until it is aborted, because creating one costs more than many of the steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
     this.#data ??= this.#host.createDataChecker?.(this.#task)
@@ -353,7 +349,7 @@ export class TaskManager {
       await this.resolve()?.removeFiles?.()
       this.#areFilesRemoved = true
     } else if (this.#step.kind === 'idle') {
-      await this.#woken()
+      await this.#waitForWake()
     } else if (this.resolve() === undefined) {
       // The executor rejected the task, and `resolve` has already recorded that.
     } else if (this.#step.kind === 'enter') {
@@ -381,12 +377,7 @@ export class TaskManager {
     const { signal } = this.#abort
     try {
       if (this.#isStopped && watchesContainer(step)) return await this.#awaitStart(signal)
-      // If the container was not yet listening on a port, resume checking. An agent restart interrupts the check.
-      const mayListenLater =
-        this.#status.portWait !== undefined || (this.#isAdopted && receivesTraffic(this.#task))
-      if (step.action === 'wait' && mayListenLater) this.#awaitListening()
-      if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
-      if (step.action === 'wait') this.#timeHealth()
+      if (step.action === 'wait') this.#resumeWatches()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
       if (step.action === 'start' && isInteractive(this.#task)) await this.#awaitClient(signal)
       if (this.#data !== undefined) {
@@ -400,16 +391,7 @@ export class TaskManager {
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
       if (step.action === 'start' && this.#task.assignment?.volumes !== undefined)
         await controller?.prepare(signal)
-      if (step.action === 'wait') await this.#wait(signal)
-      else if (step.action === 'start')
-        await controller?.start(
-          signal,
-          (container) => this.#amend({ container }),
-          (message) => this.#amend({ message }),
-        )
-      else if (step.action === 'shutdown') await controller?.shutdown(signal)
-      else
-        await controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
+      await this.#callController(controller, step, signal)
     } catch (error) {
       // The step was aborted in favour of another one, which will set the status.
       if (signal.aborted) return
@@ -421,6 +403,36 @@ export class TaskManager {
     if (step.action === 'shutdown' && this.#stopReason !== undefined)
       await this.#fail(new TaskError(this.#stopReason))
     else await this.#reach(step)
+  }
+
+  /** Starts the checks that run beside a `wait` step. A restart of the agent may have interrupted them. */
+  #resumeWatches(): void {
+    const mayListenLater =
+      this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
+    if (mayListenLater) this.#awaitListening()
+    if (this.#isAdopted) this.#reportIsolation()
+    this.#timeHealth()
+  }
+
+  #callController(
+    controller: Controller | undefined,
+    { action }: Act,
+    signal: AbortSignal,
+  ): Promise<void> | undefined {
+    switch (action) {
+      case 'prepare':
+        return controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
+      case 'start':
+        return controller?.start(
+          signal,
+          (container) => this.#amend({ container }),
+          (message) => this.#amend({ message }),
+        )
+      case 'wait':
+        return this.#wait(signal)
+      case 'shutdown':
+        return controller?.shutdown(signal)
+    }
   }
 
   async #wait(signal: AbortSignal): Promise<void> {
@@ -450,8 +462,8 @@ export class TaskManager {
     if (state < TaskState.Starting) return this.#record({ state, message })
     const isRunning = state === TaskState.Running
     if (isRunning) this.#awaitListening()
-    const container = await this.#container()
-    const ports = isRunning ? await this.#ports() : undefined
+    const container = await this.#inspectContainer()
+    const ports = isRunning ? await this.#inspectPorts() : undefined
     const data = state > TaskState.Running ? await this.#data?.finish(this.#status) : undefined
     this.#record({
       state,
@@ -459,7 +471,8 @@ export class TaskManager {
       ...(data && { data }),
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),
-      ...(isRunning && (this.#listening.isWaiting ? this.#firstPortWait() : this.#mainPort())),
+      ...(isRunning &&
+        (this.#listening.isWaiting ? this.#describeFirstPortWait() : this.#describeMainPort())),
     })
   }
 
@@ -471,7 +484,7 @@ export class TaskManager {
     if (action === 'shutdown') return
     const { state, message, data, container } = this.#status
     if (action === 'prepare') {
-      const mustCheck = checker.needsEarlyCheck && (await this.#container()) === undefined
+      const mustCheck = checker.needsEarlyCheck && (await this.#inspectContainer()) === undefined
       if (mustCheck) await checker.checkBeforePrepare(signal)
       if (this.#status.data?.fault !== undefined) this.#record({ state, message })
       return
@@ -485,8 +498,7 @@ export class TaskManager {
       })
     checker.watch({
       status: () => this.#status,
-      isRunning: async () =>
-        this.#isSeenRunning || ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
+      isRunning: async () => this.#isSeenRunning || hasProcess(await this.#controller?.containerStatus()),
       report: (data) => this.#amend({ data }, this.#status.timestampMs),
     })
   }
@@ -527,10 +539,11 @@ export class TaskManager {
   #reportServing(result: PortWait | undefined): void {
     const { portWait: known, timestampMs, ...status } = this.#status
     const namesPort = known?.kind === 'starting' ? !known.namesNoPort : known?.namesPort
-    const portWait =
-      result?.kind === 'timed-out' && namesPort && isMonitored(this.#task) ? { ...result, namesPort } : result
+    let portWait = result
+    if (result?.kind === 'timed-out' && namesPort && isMonitored(this.#task))
+      portWait = { ...result, namesPort }
     if (status.state === TaskState.Running && !isDeepStrictEqual(known, portWait))
-      this.#record({ ...status, ...(portWait && { portWait }), ...this.#mainPort() }, timestampMs)
+      this.#record({ ...status, ...(portWait && { portWait }), ...this.#describeMainPort() }, timestampMs)
   }
 
   /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
@@ -542,18 +555,18 @@ export class TaskManager {
       this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)
   }
 
-  #firstPortWait(): Pick<TaskReport, 'portWait'> {
+  #describeFirstPortWait(): Pick<TaskReport, 'portWait'> {
     const namesNoPort = this.#controller?.namesNoPort?.() === true
     return { portWait: { kind: 'starting', ...(namesNoPort && { namesNoPort }) } }
   }
 
-  #mainPort(): Pick<TaskReport, 'mainPort'> {
+  #describeMainPort(): Pick<TaskReport, 'mainPort'> {
     const mainPort = this.#controller?.mainPort?.() ?? this.#status.mainPort
     return mainPort === undefined ? {} : { mainPort }
   }
 
   async #fail(error: unknown): Promise<void> {
-    const known = this.#status.state < TaskState.Starting ? undefined : await this.#container()
+    const known = this.#status.state < TaskState.Starting ? undefined : await this.#inspectContainer()
     const { exitCode, failure } = error instanceof TaskError ? error : {}
     const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode }
     this.#record({
@@ -584,7 +597,7 @@ export class TaskManager {
     await sleep(this.#env, delayMs + jitterMs, this.#abort.signal).catch(() => undefined)
   }
 
-  async #container(): Promise<ContainerStatus | undefined> {
+  async #inspectContainer(): Promise<ContainerStatus | undefined> {
     try {
       return (await this.#controller?.containerStatus()) ?? this.#status.container
     } catch (error) {
@@ -593,7 +606,7 @@ export class TaskManager {
     }
   }
 
-  async #ports(): Promise<TaskReport['ports']> {
+  async #inspectPorts(): Promise<TaskReport['ports']> {
     try {
       const ports = await this.#controller?.portStatus()
       return ports?.length === 0 ? undefined : ports
@@ -641,7 +654,11 @@ export class TaskManager {
   }
 }
 
-/** Whether the step takes an exit of the container for the end of the task. */
+function hasProcess(container: ContainerStatus | undefined): boolean {
+  return (container?.pid ?? 0) > 0
+}
+
+/** Whether the task ends if its container exits during this step. */
 function watchesContainer(step: Step): boolean {
   return step.kind === 'act' && (step.action === 'start' || step.action === 'wait')
 }
@@ -652,7 +669,7 @@ function isAwaited(task: AssignedTask, { container }: Pick<TaskReport, 'containe
   return isInteractive(task) || (task.origin?.fromCompose === true && container.startedAtMs !== undefined)
 }
 
-/** Whether an error comes from the engine, the host or the task, and not from a bug. The first two have a code. */
+/** Whether an error comes from the engine, the host or the task, not a bug. Engine and system errors have a `code`. */
 export function isOrdinaryFailure(error: unknown): boolean {
   return error instanceof TaskError || (error instanceof Error && 'code' in error)
 }

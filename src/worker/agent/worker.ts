@@ -31,7 +31,7 @@ import { isOrdinaryFailure, TaskManager, type TaskManagerHost } from './task-man
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 const stopPollMs = 50
 
-/** The features' parts that take part in the start of a task. */
+/** The hooks through which features take part in starting a task. */
 export type WorkerHelpers = {
   readonly [Name in 'images' | 'clusterVolumes' | 'proxies' | 'gate']?: WorkerPart[Name] | undefined
 }
@@ -140,7 +140,7 @@ export class Worker implements TaskManagerHost {
     this.#stopListening?.()
     this.#closing.abort(new Error('the agent stops'))
     await this.#sets.idle()
-    await Promise.all([...this.#managers.values()].map((manager) => this.#closed(manager)))
+    await Promise.all([...this.#managers.values()].map((manager) => this.#closeManager(manager)))
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
   }
 
@@ -258,9 +258,8 @@ export class Worker implements TaskManagerHost {
     const users = [...this.#managers.values()].filter(
       ({ task }) => usesVolume(task, volumeId) && !exceptTaskIds.includes(task.id),
     )
-    const active =
-      users.find(({ status }) => status.state <= TaskState.Running) ??
-      [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))
+    const running = users.find(({ status }) => status.state <= TaskState.Running)
+    const active = running ?? [...this.#removals.values()].find(({ task }) => usesVolume(task, volumeId))
     if (active !== undefined)
       throw new SwarmError('Unavailable', `task ${active.task.id} has not stopped yet`)
     // All tasks that use the volume have ended, but a failed task's container may still be running, so stop them all.
@@ -336,7 +335,7 @@ export class Worker implements TaskManagerHost {
     await this.#db.putTasks(tasks)
     this.#helpers.clusterVolumes?.note(tasks)
     for (const task of tasks) {
-      // A task takes its updates also during its backoff, because no later message repeats them.
+      // Apply the update even while the task backs off after an error, because no later message repeats it.
       try {
         this.#startOrUpdate(task)
       } catch (error) {
@@ -362,7 +361,8 @@ export class Worker implements TaskManagerHost {
 
   #unassign(taskIds: readonly string[]): void {
     const managers = taskIds.flatMap((id) => this.#managers.get(id) ?? [])
-    // Managers stop a task before they delete it, unless they have forgotten it, as after a restore of the swarm.
+    // Managers stop a task before they delete it. If a live one disappears, they have lost its service, as after a
+    // restore of the swarm. Keep that service's anonymous volumes.
     const forgotten = new Set(managers.filter(({ task }) => isLive(task)).map(({ task }) => task.serviceId))
     for (const manager of managers) {
       const { id, serviceId } = manager.task
@@ -414,7 +414,7 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  async #closed(manager: TaskManager): Promise<void> {
+  async #closeManager(manager: TaskManager): Promise<void> {
     await manager.close().catch((error: unknown) => {
       this.#env.log.warn({ task: manager.task.id, err: error }, 'could not close the controller of a task')
     })

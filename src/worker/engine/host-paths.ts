@@ -6,7 +6,7 @@ import { O_PATH } from '../../env/libc.js'
 import { wrongState } from '../../model/errors.js'
 import type { EngineMount } from './types.js'
 
-/** Finds out where the engine's mounts lead on this host. The engine follows any user's link as root. */
+/** Resolves the host paths of mounts. The engine runs as root, and follows symbolic links that any user has made. */
 
 /** The kernel's own limit. */
 const maxLinks = 40
@@ -69,14 +69,17 @@ export async function followPath(source: string): Promise<FollowedPath> {
     const next = join(path, name)
     steps++
     const [file] = await Promise.allSettled([sharedLstat(next)])
-    if (file.status === 'rejected' || !file.value.isSymbolicLink()) path = next
-    else {
-      if (links.push(next) > maxLinks) throw wrongState(`${source} leads through too many links`)
-      const target = await readlink(next)
-      if (isAbsolute(target)) path = '/'
-      names.unshift(...target.split('/'))
-      if (steps + names.length > maxSteps) throw wrongState(`${source} leads through too many directories`)
+    if (file.status === 'rejected' || !file.value.isSymbolicLink()) {
+      path = next
+      continue
     }
+
+    links.push(next)
+    if (links.length > maxLinks) throw wrongState(`${source} leads through too many links`)
+    const target = await readlink(next)
+    if (isAbsolute(target)) path = '/'
+    names.unshift(...target.split('/'))
+    if (steps + names.length > maxSteps) throw wrongState(`${source} leads through too many directories`)
   }
   return { path, links }
 }

@@ -38,7 +38,8 @@ export const bridgeDriver: OverlayDriver = {
    */
   endpoint(task, attachment) {
     const names = [task.serviceAnnotations.name, ...(attachment?.aliases ?? [])].filter((name) => name !== '')
-    return { Aliases: [...new Set(names), ...[...new Set(names)].map((name) => `tasks.${name}`)] }
+    const unique = [...new Set(names)]
+    return { Aliases: [...unique, ...unique.map((name) => `tasks.${name}`)] }
   },
 }
 
@@ -53,8 +54,9 @@ export function listOverlayNetworks(task: Pick<AssignedTask, 'networks'>): reado
 }
 
 /**
- * Returns the proxy network of a site that also has a network of its own. Docker lists all addresses that it knows under
- * the container's host name, in random order. Peers cannot reach this one, so the engine must not learn it.
+ * Returns a site's attachment to the proxy network, if the task is in another network too. The engine must not learn
+ * that address. Docker resolves the container's host name to all its addresses, in random order, and the task's peers
+ * cannot reach this one.
  */
 export function unlistedNetwork(
   task: Pick<AssignedTask, 'networks' | 'serviceAnnotations'>,
@@ -91,10 +93,10 @@ export function hasEngineRoute(task: Pick<AssignedTask, 'networks'>): boolean {
  * differ and they have no gateway. Docker before 28 always reserves a gateway.
  */
 export function privateIpam({ network, addresses: [address = ''] }: AssignedNetwork) {
-  const own = network.ipam?.configs.find(
+  const config = network.ipam?.configs.find(
     ({ subnet }) => parseIpSubnet(subnet)?.base === parseIpSubnet(address)?.base,
   )
-  return { Subnet: own?.subnet ?? '', IPRange: hostPrefix(withoutPrefix(address)) }
+  return { Subnet: config?.subnet ?? '', IPRange: hostPrefix(withoutPrefix(address)) }
 }
 
 /**
@@ -171,8 +173,8 @@ export function endpointSettings(
     ...(IPv4Address !== undefined && { IPv4Address }),
     ...(IPv6Address !== undefined && { IPv6Address }),
   }
-  const isTold = addresses.length > 0 && driver.hidesSubnets !== true
-  const settings = { ...(isTold && { IPAMConfig }), ...driver.endpoint(task, attachment) }
+  const passesAddresses = addresses.length > 0 && driver.hidesSubnets !== true
+  const settings = { ...(passesAddresses && { IPAMConfig }), ...driver.endpoint(task, attachment) }
   const chosen = chosenOptions(
     task.spec.Networks?.find(({ Target }) => Target === attachment.network.id) ?? {},
   )

@@ -18,7 +18,7 @@ export function isBeingStored(view: View, image: LocalImage | undefined): boolea
   )
 }
 
-/** Has each image in use that no node has stored yet stored by the manager whose engine has it. */
+/** Finds the images in use that no node has stored yet, and asks the manager whose engine has each one to store it. */
 export function startFirstStores(context: ImageContext, queue: WorkQueue, use: ImageUse): void {
   const { view } = context.store
   queue.take()

@@ -65,9 +65,8 @@ export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId:
       const countFailures = (transfer: DesiredTransfer) => queue.failures(getQueueKey(transfer))
       let budget = maxStarting - queue.startedWithin(startMs)
       const toStores = [...runningTransfers].filter(({ desired }) => desired.into !== 'engine')
-      const slow = new Set(
-        toStores.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
-      )
+      const slowTransfers = toStores.filter(({ startedAtMs }) => nowMs - startedAtMs > slowMs)
+      const slow = new Set(slowTransfers.map(({ desired }) => desired.nodeId))
       const transfers = [
         ...planTransfers(store.view, use, countFailures, slow, queue.errors.tryKey),
         ...planBackupTransfers(store.view, ownNodeId),
@@ -82,27 +81,29 @@ export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId:
         const begun = ofSameImage.find((transfer) => transfer.desired.nodeId === desired.nodeId)
         if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
           queue.forget(getQueueKey(begun.desired))
-        const running = listTransfersTo(desired.nodeId).map((transfer) => {
-          return {
-            ...transfer.desired,
-            owner: getOwner(transfer.desired),
-            ageMs: nowMs - transfer.startedAtMs,
-          }
-        })
-        // Do not let transfers into the store use up the limit, because a task may need an image.
-        const maxConcurrent =
-          desired.into === 'store' && running.some(({ into }) => into === 'store')
-            ? 1
-            : transferLimits.maxConcurrent
-        if (
-          running.some(({ image }) => image === desired.image) ||
-          !mayStartTransfer({ ...transferLimits, maxConcurrent }, running, getOwner(desired))
-        )
-          return false
+        if (!hasCapacity(desired, getOwner, nowMs)) return false
         budget--
         queue.run(key, (signal) => runTransfer(desired, signal))
         return true
       })
+    }
+
+    /** Whether the target node may start this transfer beside those that it is running. */
+    function hasCapacity(
+      desired: DesiredTransfer,
+      getOwner: (transfer: DesiredTransfer) => string,
+      nowMs: number,
+    ): boolean {
+      const running = listTransfersTo(desired.nodeId).map((transfer) => ({
+        ...transfer.desired,
+        owner: getOwner(transfer.desired),
+        ageMs: nowMs - transfer.startedAtMs,
+      }))
+      if (running.some(({ image }) => image === desired.image)) return false
+      // Do not let transfers into the store use up the limit, because a task may need an image.
+      const isSecondIntoStore = desired.into === 'store' && running.some(({ into }) => into === 'store')
+      const limits = isSecondIntoStore ? { ...transferLimits, maxConcurrent: 1 } : transferLimits
+      return mayStartTransfer(limits, running, getOwner(desired))
     }
 
     function listTransfersTo(nodeId: string): readonly ImageTransfer[] {
@@ -170,11 +171,11 @@ export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId:
       onChange(change) {
         if (mayChangeUse(change, knownUse?.hasCacheKeys === true)) knownUse = undefined
         if (!hasImages(store.view)) return
-        if (
-          change.table !== 'tasks' ||
-          (change.after !== undefined && localDigestOfTask(change.after) !== undefined)
-        )
-          queue.add(wholeCluster)
+        if (change.table === 'tasks') {
+          // Only a task with a built image can need a transfer.
+          if (change.after === undefined || localDigestOfTask(change.after) === undefined) return
+        }
+        queue.add(wholeCluster)
       },
       async tick(work) {
         const { view } = store
@@ -185,7 +186,8 @@ export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId:
           if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
             queue.forget(getQueueKey(transfer.desired))
         }
-        const use = (knownUse ??= computeImageUse(view))
+        knownUse ??= computeImageUse(view)
+        const use = knownUse
         sweeper.startDue(use)
         if (!hasImages(view)) return
         queue.addAfter(wholeCluster, tickEveryMs)
@@ -204,12 +206,12 @@ function mayChangeUse(change: Change, hasCacheKeys: boolean): boolean {
     return change.before?.cacheKeys?.length !== change.after?.cacheKeys?.length
   if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
   if (hasCacheKeys && change.before?.spec !== change.after?.spec) return true
-  return [change.before, change.after].some(
-    (object) =>
-      object !== undefined &&
-      (usesLocalImage(object.spec.Labels) ||
-        ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels))),
-  )
+  for (const object of [change.before, change.after]) {
+    if (object === undefined) continue
+    if (usesLocalImage(object.spec.Labels)) return true
+    if ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels)) return true
+  }
+  return false
 }
 
 function getQueueKey({ image, nodeId, into }: DesiredTransfer): string {

@@ -16,7 +16,7 @@ import { listBuilders } from './plan.js'
 import { isBeingStored } from './first-store.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
 
-/** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
+/** Reports a service's built image if no live node has it. That is a problem even while the service has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
   const spec = listSpecsInUse(view, service).find((spec) => {
     const needed = getLocalDigest(spec)
@@ -33,53 +33,53 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
     .map((node) => nodeArgument(view, node))
     .sort()
     .join(' or ')
-  const load = {
+  const cachingManager = (record?.cachedOn ?? [])
+    .map((nodeId) => view.nodes.get(nodeId))
+    .find((node) => node?.role === 'manager' && isLive(node))
+
+  const remedies: Problem['remedies'][number][] = []
+  if (down !== '') remedies.push({ text: `Bring ${down} back.` })
+  if (stack !== undefined) {
+    remedies.push({
+      text: "Deploy again from the project's directory, which builds the image.",
+      command: argv('skep deploy', stack),
+    })
+  }
+  remedies.push({
     text: `Build or load ${commandLine([image])} on a manager, and update the service there.`,
     command: argv('docker service update --detach', { '--image': image }, name),
+  })
+  if (cachingManager !== undefined) {
+    remedies.push({
+      text: `Or update the service on ${nodeArgument(view, cachingManager)}, whose engine still has the image.`,
+      command: argv('docker service update --detach', name),
+    })
   }
-  const [manager] = (view.localImages.get(digest)?.cachedOn ?? [])
-    .flatMap((nodeId) => view.nodes.get(nodeId) ?? [])
-    .filter((node) => node.role === 'manager' && isLive(node))
-  const takeBack = (from: Node) => ({
-    text: `Or update the service on ${nodeArgument(view, from)}, whose engine still has the image.`,
-    command: argv('docker service update --detach', name),
-  })
-  const deploy = (to: string) => ({
-    text: "Deploy again from the project's directory, which builds the image.",
-    command: argv('skep deploy', to),
-  })
   return [
     {
       id: problemId('image', service.id, digest, down),
       kind: 'image-missing',
       text: `${name} needs the image ${image}, which ${describeLoss(record, down)}`,
-      remedies: [
-        ...(down ? [{ text: `Bring ${down} back.` }] : []),
-        ...(stack === undefined ? [] : [deploy(stack)]),
-        load,
-        ...(manager === undefined ? [] : [takeBack(manager)]),
-      ],
+      remedies,
       services: [name],
     },
   ]
 }
 
-/** Finds an image of a service that one loss would destroy, and a rollback that has no image. */
+/** Warns if a service's built image has too few copies, or if the image for its rollback is lost. */
 export function findImageWarnings(view: View, service: Service): readonly Warning[] {
   const { spec, previousSpec } = service
   const { Name: name } = spec
-  const digest = getLocalDigest(spec)
-  const previous = getLocalDigest(previousSpec)
-  const risks = listSpecsInUse(view, service).flatMap((used) => {
+  const texts = new Set<string>()
+  for (const used of listSpecsInUse(view, service)) {
     const image = view.localImages.get(getLocalDigest(used))
     const risk = image && describeRisk(view, image)
-    return risk === undefined ? [] : `the image ${getImageName(used)} of ${name} ${risk}`
-  })
-  const cannotRollBack = previous !== undefined && previous !== digest && !isAvailable(view, previous)
-  return [
-    ...new Set(risks),
-    ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
-  ].map((text) => ({ text, services: [name] }))
+    if (risk !== undefined) texts.add(`the image ${getImageName(used)} of ${name} ${risk}`)
+  }
+  const previous = getLocalDigest(previousSpec)
+  if (previous !== undefined && previous !== getLocalDigest(spec) && !isAvailable(view, previous))
+    texts.add(`${name} cannot be rolled back: no live node has its previous image`)
+  return Array.from(texts, (text) => ({ text, services: [name] }))
 }
 
 function describeRisk(view: View, image: LocalImage): string | undefined {
@@ -93,10 +93,8 @@ function describeRisk(view: View, image: LocalImage): string | undefined {
     .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrained(node)))
   // A swarm of one node has one copy of everything.
   if (others.length === 0) return undefined
-  const [attempt = ''] = others.flatMap((node) => {
-    const text = describeTransfer(image, node.id)
-    return text === '' ? [] : `; next: ${getHostname(node)}${text}`
-  })
+  const next = others.find((node) => describeTransfer(image, node.id) !== '')
+  const attempt = next === undefined ? '' : `; next: ${getHostname(next)}${describeTransfer(image, next.id)}`
   if (isLeaving) return `is only on drained nodes: ${live.map(getHostname).sort().join(', ')}${attempt}`
   return `has only one copy, on ${getHostname(only)}${attempt}`
 }

@@ -77,16 +77,16 @@ export class BlobStore {
 
   /**
    * Streams a blob. The reader must verify it.
-   * @param reused as of `Files.stream`.
+   * @param reused see `Files.stream`.
    */
   read(digest: string, reused?: Buffer): AsyncIterable<Buffer> {
     const chunks = this.#env.files.stream(this.#getPath(digest), 0, reused)
     const ageMs = this.#env.monotonicMs() - (this.#hashedAtMs.get(digest) ?? -Infinity)
-    return ageMs < trustedForMs ? chunks : this.#hashing(digest, chunks)
+    return ageMs < trustedForMs ? chunks : this.#readVerified(digest, chunks)
   }
 
-  /** Deletes a blob that turns out to be damaged, so that the leader has the image copied again. */
-  async *#hashing(digest: string, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  /** Passes a blob's chunks on and hashes them. Deletes a damaged blob, so that the leader copies the image again. */
+  async *#readVerified(digest: string, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
     let leftBytes = this.getSize(digest) ?? 0
     // Withhold the last chunk until the hash is verified. A reader with all bytes could disconnect before that.
@@ -135,14 +135,14 @@ export class BlobStore {
       return manifest
     } finally {
       this.#additions--
-      await this.#collect()
+      await this.#collectGarbage()
     }
   }
 
   /**
-   * Like `add`, for a sender that brings all blobs and sets the pace. Unused blobs are deleted meanwhile, so one slow
-   * sender cannot make those of failed additions pile up. An image that is here keeps its manifest, because other stacks
-   * may depend on it.
+   * Like `add`, for an upload that contains all blobs. It does not suspend garbage collection, or one slow client could
+   * make the blobs of failed uploads pile up. If the image is stored already, it keeps its manifest, because other
+   * stacks may depend on it.
    */
   async addWhole(
     fill: (put: (content: Chunks) => Promise<BlobId>) => Promise<ManifestFile>,
@@ -155,13 +155,13 @@ export class BlobStore {
       return await this.add(() => Promise.resolve(this.find(manifest.config.digest) ?? manifest))
     } finally {
       this.#filesOfAdds.delete(filesInUse)
-      await this.#collect()
+      await this.#collectGarbage()
     }
   }
 
   /**
    * Stores a blob under the digest of its content. Call it only within `add`.
-   * @param filesInUse gets its files' names.
+   * @param filesInUse receives the blob's temporary and final file names, which protects them from garbage collection.
    */
   async put(content: Chunks, filesInUse?: Set<string>): Promise<BlobId> {
     const { files } = this.#env
@@ -192,11 +192,11 @@ export class BlobStore {
   /** Removes images, and deletes the blobs that no other image uses. */
   async remove(images: readonly string[]): Promise<void> {
     await Promise.all(images.map((image) => this.#env.files.remove(join(this.#index, stripAlgorithm(image)))))
-    await this.#collect()
+    await this.#collectGarbage()
   }
 
   /** Deletes unused blobs. Does nothing while an image is being added, because its blobs belong to no image yet. */
-  #collect(): Promise<void> {
+  #collectGarbage(): Promise<void> {
     return this.#changes.run(async () => {
       if (this.#additions > 0) return
       const { files } = this.#env

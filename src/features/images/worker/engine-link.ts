@@ -73,7 +73,7 @@ export class RegistryLink implements EngineLink {
     const { digest } = source.manifest
     const useOnce = async (reference: string) => {
       await use(reference)
-      // Unlike after a failure, this must work: a repair relies on it.
+      // Do not ignore an error here. `EngineCache` relies on this removal to delete damaged layers.
       await this.#images.remove(reference)
     }
     const isPulled = await this.#viaRegistry(source, `@${digest}`, signal, async (session, anySignal) => {
@@ -107,7 +107,8 @@ export class RegistryLink implements EngineLink {
     const sync = (...args: string[]) => promisify(execFile)('sync', args)
     const directory = await this.directory()
     // If skepd cannot open the directory, it flushes all file systems.
-    await (directory === undefined ? sync() : sync('-f', directory).catch(() => sync()))
+    if (directory === undefined) await sync()
+    else await sync('-f', directory).catch(() => sync())
   }
 
   /** @returns false if the engine has not reached the registry. */
@@ -132,7 +133,7 @@ export class RegistryLink implements EngineLink {
     })
   }
 
-  /** Keeps a temporary reference from `removeLeftovers` while `work` runs, and removes it if that fails. */
+  /** Protects a temporary reference from `removeLeftovers` while `work` runs. Removes the reference if `work` fails. */
   async #withReference(name: string, suffix: string, work: () => Promise<void>): Promise<void> {
     this.#inUse.push(suffix)
     try {

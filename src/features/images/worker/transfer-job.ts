@@ -32,7 +32,7 @@ export class TransferJob {
   readonly #abort = new AbortController()
   readonly #result: Promise<'done' | 'missing'>
   readonly #onAbandoned: () => void
-  /** The writes of the blobs that pass to the engine. They never reject. */
+  /** The pending writes to the blob store of the blobs that the engine is pulling. They never reject. */
   readonly #writes: Promise<unknown>[] = []
   #cancelTimer: () => void = () => undefined
   #doneBytes = 0
@@ -62,13 +62,14 @@ export class TransferJob {
   async #run(): Promise<'done' | 'missing'> {
     const { blobs, cache } = this.#context
     const { image, into, source } = this.request
-    const found = blobs.find(image)
-    const held = found?.digest === this.request.manifest ? found : undefined
+    const local = blobs.find(image)
+    // A stored copy counts only if it has the manifest that the leader names.
+    const stored = local?.digest === this.request.manifest ? local : undefined
     const lacksInEngine = into !== 'store' && !(await cache.has(image))
-    const lacksInStore = into !== 'engine' && held === undefined
+    const lacksInStore = into !== 'engine' && stored === undefined
     if (!lacksInEngine && !lacksInStore) return 'done'
-    if (held === undefined && source === undefined) return 'missing'
-    const manifest = held ?? (await this.#fetchManifest())
+    if (stored === undefined && source === undefined) return 'missing'
+    const manifest = stored ?? (await this.#fetchManifest())
     if (lacksInStore) await blobs.add(() => this.#store(manifest, lacksInEngine))
     else await this.#load(manifest, false)
     return 'done'
@@ -85,7 +86,7 @@ export class TransferJob {
       await Promise.all(this.#writes)
     }
     this.#totalBytes += missingBytes()
-    for (const blob of missing()) await blobs.put(this.#counted(await this.#fetch(blob)))
+    for (const blob of missing()) await blobs.put(this.#countProgress(await this.#fetch(blob)))
     return manifest
   }
 
@@ -93,15 +94,15 @@ export class TransferJob {
     const { blobs, cache } = this.#context
     const read = async (blob: BlobId) => {
       this.#totalBytes += blob.size
-      if (blobs.has(blob)) return this.#counted(blobs.read(blob.digest))
-      const chunks = this.#counted(await this.#fetch(blob))
-      return alsoStores ? this.#storing(chunks) : chunks
+      if (blobs.has(blob)) return this.#countProgress(blobs.read(blob.digest))
+      const chunks = this.#countProgress(await this.#fetch(blob))
+      return alsoStores ? this.#storeInPassing(chunks) : chunks
     }
     return cache.load({ manifest, read, alsoStores }, this.#abort.signal)
   }
 
   /** Passes chunks on, and stores them as a blob. The slower side sets the pace. */
-  async *#storing(chunks: Chunks): AsyncGenerator<Buffer> {
+  async *#storeInPassing(chunks: Chunks): AsyncGenerator<Buffer> {
     const copy = new PassThrough({ objectMode: true, highWaterMark: 2 })
     const stored = this.#context.blobs.put(copy)
     this.#writes.push(Promise.allSettled([stored]))
@@ -136,7 +137,7 @@ export class TransferJob {
     })
   }
 
-  #counted(chunks: Chunks): AsyncIterable<Buffer> {
+  #countProgress(chunks: Chunks): AsyncIterable<Buffer> {
     return observed(chunks, ({ length }) => (this.#doneBytes += length))
   }
 }

@@ -429,7 +429,7 @@ export class DockerController implements Controller {
       // ended, the task must never serve, or it would displace its predecessor.
       const now = isConfirmed ? container : await this.#engineStep(signal, () => this.#inspect(signal))
       const isStillRunning = now?.State.Running === true && now.State.Pid === container.State.Pid
-      // Block until the caller learns of the exit from `wait`, and aborts.
+      // Block until the agent sees the task end, and aborts the signal.
       if (!isStillRunning) await abortable(signal, new Promise(() => undefined))
     }
     await this.proxy?.reload(signal)

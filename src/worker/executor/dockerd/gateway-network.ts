@@ -89,8 +89,10 @@ export class GatewayNetwork {
       return 'the container engine is in another network namespace: run skepd and the engine on the same host, without a container around either'
     }
     const saved = this.#dataPath.gateway?.settings
-    const known = made === undefined || (made.Driver === driverName && saved) ? saved : getSettings(made)
+    let known = saved
     if (made !== undefined) {
+      // Take over the settings of the existing network, unless it is Skep's own and they are saved already.
+      if (made.Driver !== driverName || saved === undefined) known = getSettings(made)
       try {
         await this.#api.removeNetwork(made.Id)
       } catch (error) {
@@ -125,7 +127,7 @@ export class GatewayNetwork {
 
   /** Creates the network. Takes another subnet if skepd had chosen the known one, and it is no longer free. */
   async #open(known: GatewaySettings | undefined): Promise<void> {
-    const settings = known ?? (await this.#settingsFromPools())
+    const settings = known ?? (await this.#allocateSettings())
     // The data path comes first, because it saves the settings.
     await this.#dataPath.setGateway(settings)
     try {
@@ -140,7 +142,7 @@ export class GatewayNetwork {
    * Creates a temporary network to let the engine choose a subnet. The real one needs an explicit subnet to reserve
    * addresses.
    */
-  async #settingsFromPools(): Promise<GatewaySettings> {
+  async #allocateSettings(): Promise<GatewaySettings> {
     await this.#api.createNetwork(buildNetwork(defaults, driverName, driverOptions({ kind: 'gateway' })))
     const made = (await this.#api.listNetworks()).find(({ Name }) => Name === gatewayNetworkName)
     if (made === undefined) throw new Error(`another program has removed ${gatewayNetworkName}`)
@@ -195,8 +197,8 @@ function getSettings({ IPAM, Options, Labels, Internal = false }: NetworkSummary
       AuxiliaryAddresses: without(AuxiliaryAddresses, [routerName]),
     }),
   )
-  const own = Object.keys(driverOptions({ kind: 'gateway' }))
-  return { Config, Options: without(Options, own), Labels: Labels ?? {}, Internal }
+  const skepOptions = Object.keys(driverOptions({ kind: 'gateway' }))
+  return { Config, Options: without(Options, skepOptions), Labels: Labels ?? {}, Internal }
 }
 
 function withSkepDriver(settings: GatewaySettings): NetworkCreateBody {
@@ -243,8 +245,8 @@ export function namespaceGateway(
   networks: readonly NetworkSummary[],
   ofHost: readonly string[],
 ): GatewaySettings {
-  const own = networks.find(({ Name }) => Name === gatewayNetworkName)
-  if (own !== undefined) return getSettings(own)
+  const existing = networks.find(({ Name }) => Name === gatewayNetworkName)
+  if (existing !== undefined) return getSettings(existing)
   const used = [
     ...ofHost,
     ...networks.flatMap(({ IPAM }) => (IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet)),

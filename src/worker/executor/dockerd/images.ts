@@ -104,12 +104,14 @@ export class Images {
     const { registryAuth } = task
     const isConfined = task.serviceAnnotations.labels[confinedLabel] !== undefined
     const key = `${image} ${isConfined} ${registryAuth ?? ''}`
-    const fetch =
-      this.#fetches.get(key) ??
-      new SharedCall(this.#env, (all) =>
-        isConfined ? this.#fetchConfined(image, registryAuth, all) : this.#fetch(image, registryAuth, all),
-      )
-    this.#fetches.set(key, fetch)
+    let fetch = this.#fetches.get(key)
+    if (fetch === undefined) {
+      fetch = new SharedCall(this.#env, (sharedSignal) => {
+        if (isConfined) return this.#fetchConfined(image, registryAuth, sharedSignal)
+        return this.#fetch(image, registryAuth, sharedSignal)
+      })
+      this.#fetches.set(key, fetch)
+    }
     const progress = this.#progress.get(image) ?? new PullProgress()
     this.#progress.set(image, progress)
     try {
@@ -158,7 +160,7 @@ export class Images {
       await this.#api.pullImage(image, registryAuth, signal, this.#progress.get(image))
     } catch (error) {
       if (signal.aborted || !refusal.test(errorText(error))) throw error
-      const login = await this.#ownLogin(image, error, signal)
+      const login = await this.#findNodeLogin(image, error, signal)
       if (login === undefined) throw error
       try {
         await this.#api.pullImage(image, login, signal, this.#progress.get(image))
@@ -168,7 +170,7 @@ export class Images {
     }
   }
 
-  async #ownLogin(image: string, refused: unknown, signal: AbortSignal): Promise<string | undefined> {
+  async #findNodeLogin(image: string, refused: unknown, signal: AbortSignal): Promise<string | undefined> {
     const { credentials } = this.#options
     const { domain } = parseImageReference(image) ?? {}
     if (credentials === undefined || domain === undefined) return undefined

@@ -32,7 +32,7 @@ export function withLogLimit(
   if (!unlimitedDrivers.includes(Type)) return own
   const inherited = unlimitedDrivers.includes(defaults.Type ?? '') ? defaults : {}
   const options = { ...inherited.Config, ...own?.Config }
-  // Podman reports its limit as `Size`, such as `10MB`. It is `0B` or `-1B` if there is none.
+  // Podman reports its limit as `Size`, such as `10MB`.
   const hasLimit = options['max-size'] !== undefined || /^[1-9]/.test(inherited.Size ?? '')
   if (hasLimit) return own
   const files = rotates ? Number(options['max-file']) || logFiles : 1

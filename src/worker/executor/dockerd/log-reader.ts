@@ -65,7 +65,7 @@ const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
 }
-/** Docker stores each byte of a character that it has split as three, so a part can grow at both ends. */
+/** How much longer than `partBytes` a part can be. Docker replaces each byte of a split character with three bytes. */
 const growths = [0, 2, 4, 6, 8, 10, 12]
 const newline = 10
 const space = 32
@@ -132,7 +132,7 @@ class HeadReader {
 
   read(line: Buffer): MessageHead {
     const timeEnd = line.indexOf(space)
-    const timestampNs = timeEnd < 0 ? undefined : this.#time(line.toString('latin1', 0, timeEnd))
+    const timestampNs = timeEnd < 0 ? undefined : this.#parseTime(line.toString('latin1', 0, timeEnd))
     // If the line has no timestamp, pass it on unchanged rather than lose it.
     if (timestampNs === undefined) return { timestampNs: 0n, attrs: noAttrs, bytes: 0 }
     const detailsEnd = this.#withDetails ? line.indexOf(space, timeEnd + 1) : -1
@@ -148,19 +148,20 @@ class HeadReader {
   /** Whether the first `timeBytes` bytes of `text` are a timestamp followed by a space. */
   isHead(text: Buffer, timeBytes: number): boolean {
     return (
-      text[timeBytes - 1] === space && this.#time(text.toString('latin1', 0, timeBytes - 1)) !== undefined
+      text[timeBytes - 1] === space &&
+      this.#parseTime(text.toString('latin1', 0, timeBytes - 1)) !== undefined
     )
   }
 
-  #time(text: string): bigint | undefined {
+  #parseTime(text: string): bigint | undefined {
     const second = text.slice(0, secondChars)
     const fraction = text.slice(secondChars + 1, -1)
     if (second !== this.#second || text[secondChars] !== '.' || !text.endsWith('Z') || fraction.length !== 9)
-      return this.#otherSecond(text)
+      return this.#parseAndCacheSecond(text)
     return this.#secondNs + BigInt(Number(fraction))
   }
 
-  #otherSecond(text: string): bigint | undefined {
+  #parseAndCacheSecond(text: string): bigint | undefined {
     const timestampNs = parseRfc3339Nano(text)
     if (timestampNs !== undefined && text.endsWith('Z')) {
       this.#second = text.slice(0, secondChars)

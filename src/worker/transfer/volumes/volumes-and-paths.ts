@@ -21,20 +21,21 @@ export class VolumesAndPaths extends EngineVolumes {
    * @throws {SwarmError} FailedPrecondition for a file, or for a path that a container can replace.
    */
   async findDirectory(name: string): Promise<EngineVolume | undefined> {
-    const path = await this.#mustBeOutOfReach(name)
+    const path = await this.#resolveSafely(name)
     const file = lstatSync(path, { throwIfNoEntry: false })
-    if (file?.isDirectory() !== false) return file && asVolume(path)
+    if (file === undefined) return undefined
+    if (file.isDirectory()) return asVolume(path)
     throw wrongState(
       `${name} is not a directory: scale its service to 0, copy it with 'cp -a', and run 'skep volume use'`,
     )
   }
 
-  /** @throws {SwarmError} FailedPrecondition for a path that a rename cannot replace, or that a container can. */
+  /** @throws {SwarmError} FailedPrecondition if a rename cannot replace the path, or a container can redirect it. */
   override async find(name: string): Promise<EngineVolume | undefined> {
     if (!name.startsWith('/')) return super.find(name)
     const file = lstatSync(name, { throwIfNoEntry: false })
     if (file === undefined) return undefined
-    const path = await this.#mustBeOutOfReach(name)
+    const path = await this.#resolveSafely(name)
     // A subvolume of Btrfs has its own device, but is not in the mount table.
     const isOnParentDevice = file.isFile() || file.dev === statSync(dirname(name)).dev
     if (!file.isSymbolicLink() && isOnParentDevice && !isMountPoint(path, await readMountInfo()))
@@ -54,7 +55,8 @@ export class VolumesAndPaths extends EngineVolumes {
       },
     )
     return entries
-      .flatMap((entry) => (entry.isSymbolicLink() ? [] : join(dirname(path), entry.name)))
+      .filter((entry) => !entry.isSymbolicLink())
+      .map((entry) => join(dirname(path), entry.name))
       .filter((other) => isSetAsideFrom(path, other))
       .map(asVolume)
   }
@@ -62,29 +64,28 @@ export class VolumesAndPaths extends EngineVolumes {
   /** Creates only the parent of a path, because a rename will put a directory or a file there. */
   override async ensure(name: string, labels: EngineVolume['Labels']): Promise<EngineVolume> {
     if (!name.startsWith('/')) return super.ensure(name, labels)
-    await this.#mustBeOutOfReach(name)
+    await this.#resolveSafely(name)
     await mkdir(isStaging(name) ? name : dirname(name), { recursive: true })
     return asVolume(name)
   }
 
   override async getDirectory(name: string): Promise<string> {
-    return name.startsWith('/')
-      ? nearestExisting(await this.#mustBeOutOfReach(name))
-      : super.getDirectory(name)
+    return name.startsWith('/') ? nearestExisting(await this.#resolveSafely(name)) : super.getDirectory(name)
   }
 
   /** Deletes files only in a staging directory. */
   override async remove(name: string): Promise<void> {
     if (!name.startsWith('/')) return super.remove(name)
     if ((await this.find(name)) === undefined) return
-    await (isStaging(name) ? rm(name, { recursive: true, force: true }) : rmdir(name))
+    if (isStaging(name)) await rm(name, { recursive: true, force: true })
+    else await rmdir(name)
   }
 
   /**
    * Resolves a host path, and refuses it if a container can write to a parent directory. skepd works there
    * as root, so a planted symlink could redirect it to any directory of the host.
    */
-  async #mustBeOutOfReach(name: string): Promise<string> {
+  async #resolveSafely(name: string): Promise<string> {
     const { path, writer } = await resolveHostPath(name, await this.users())
     if (writer === undefined) return path
     throw wrongState(
