@@ -3,14 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { tryOr } from '../../../env/expected-errors.js'
 import type { IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import {
-  isFull,
-  findWorstPressure,
-  formatPressure,
-  usedPercent,
-  type DiskPressure,
-  type MeasuredDisk,
-} from '../../../model/nodes/disk.js'
+import { isFull, findWorstPressure, formatPressure, usedPercent, type DiskPressure, type MeasuredDisk } from '../../../model/nodes/disk.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { pruneCall, type PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk } from '../../executor/engine-disk.js'
@@ -34,7 +27,7 @@ export interface DiskMonitorHost extends Pick<CleanerHost, 'session' | 'tasks' |
   readonly onPressure: () => void
 }
 
-/** Watches the disks of this node: reports pressure, keeps the ballast, and has old images removed. */
+/** Watches the disks of this node: reports disk pressure, refills the ballast file, and removes old images. */
 export class DiskMonitor {
   /** The swarm's setting. Undefined if it is off, or no manager has sent it yet. */
   cleanAbovePercent: number | undefined
@@ -58,7 +51,7 @@ export class DiskMonitor {
       new Cleaner(env, {
         ...host,
         engine: host.engine,
-        measure: () => this.#imageDisk(),
+        measure: () => this.#measureImageDisk(),
         isUnderPressure: () => this.#pressure !== undefined,
         stopped: this.#stopped.signal,
       })
@@ -116,7 +109,7 @@ export class DiskMonitor {
   }
 
   /**
-   * Removes all images that Skep has pulled or stored and no service needs, however much free space there is.
+   * Removes all images that Skep has pulled or stored and no service needs, regardless of free space free space.
    * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
    */
   prune(dryRun: boolean): Promise<PruneReport> {
@@ -147,12 +140,12 @@ export class DiskMonitor {
 
   /** Whether the image disk's usage is below `percent`, and none of the engine's disks is under pressure. */
   #isBelow(percent: number): boolean {
-    const disk = this.#imageDisk()
+    const disk = this.#measureImageDisk()
     if (disk !== undefined && usedPercent(disk) >= percent) return false
     return findWorstPressure(this.#measure(...this.engineDirectories), this.#pressure) === undefined
   }
 
-  #imageDisk(): MeasuredDisk | undefined {
+  #measureImageDisk(): MeasuredDisk | undefined {
     return this.#measure(this.#host.engine?.directories?.images)[0]
   }
 
@@ -181,8 +174,12 @@ export class DiskMonitor {
 
   /** Leaves out the directories that this host does not have. The engine may run in a virtual machine. */
   #measure(...paths: readonly (string | undefined)[]): readonly MeasuredDisk[] {
-    return [...new Set(paths)].flatMap((path) =>
-      tryOr([], () => (path === undefined ? [] : { ...this.#host.own.files.space(path), path })),
-    )
+    const disks: MeasuredDisk[] = []
+    for (const path of new Set(paths)) {
+      if (path === undefined) continue
+      const space = tryOr(undefined, () => this.#host.own.files.space(path))
+      if (space !== undefined) disks.push({ ...space, path })
+    }
+    return disks
   }
 }

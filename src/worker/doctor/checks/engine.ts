@@ -19,36 +19,34 @@ export const engineChecks = [
       : ok(description),
   ),
   check('engine swarm mode', 'engine', ({ url, response }) => {
-    if ('problem' in response && response.isInSwarmMode !== true) return []
-    return !('problem' in response) && (response.Swarm?.LocalNodeState || 'inactive') === 'inactive'
-      ? ok('off')
-      : affecting(
-          {},
-          fail(
-            'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
-            `To take that swarm over, run "skep migrate --check" on its manager. To give it up: \`docker --host ${url} swarm leave --force\``,
-          ),
-        )
+    if ('problem' in response) {
+      if (response.isInSwarmMode !== true) return []
+    } else {
+      const state = response.Swarm?.LocalNodeState || 'inactive'
+      if (state === 'inactive') return ok('off')
+    }
+    const verdict = fail(
+      'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
+      `To take that swarm over, run "skep migrate --check" on its manager. To give it up: \`docker --host ${url} swarm leave --force\``,
+    )
+    return affecting({}, verdict)
   }),
   check(
     'cgroups',
     'engine',
     ofInfo(({ CgroupVersion = '1', CgroupDriver = '', MemoryLimit, CpuCfsQuota }) => {
       const measured = `version ${CgroupVersion}, driver ${CgroupDriver}`
-      const missing = [
-        ...(MemoryLimit === false ? ['memory'] : []),
-        ...(CpuCfsQuota === false ? ['CPU'] : []),
-      ]
+      const missing: string[] = []
+      if (MemoryLimit === false) missing.push('memory')
+      if (CpuCfsQuota === false) missing.push('CPU')
+      if (missing.length === 0) return ok(measured)
+
       const limits = missing.map((name) => (name === 'CPU' ? 'NanoCPUs' : 'MemoryBytes'))
-      return missing.length === 0
-        ? ok(measured)
-        : affecting(
-            { limits },
-            warn(
-              `${measured}: the engine cannot limit ${missing.join(' and ')}`,
-              'Add `cgroup_enable=memory` to the kernel’s command line, or use a kernel with these controllers, then reboot',
-            ),
-          )
+      const verdict = warn(
+        `${measured}: the engine cannot limit ${missing.join(' and ')}`,
+        'Add `cgroup_enable=memory` to the kernel’s command line, or use a kernel with these controllers, then reboot',
+      )
+      return affecting({ limits }, verdict)
     }),
   ),
   check('leftovers', 'leftovers', (leftovers) =>

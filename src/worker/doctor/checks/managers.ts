@@ -74,10 +74,8 @@ export const managerChecks = [
         return ok(`less than ${clockWarnMs / second} s from the clocks of the managers`)
       const direction = aheadMs > 0 ? 'behind' : 'ahead of'
       const measured = `${Math.round(offMs / second)} s ${direction} manager ${addr}`
-      return (offMs < clockFailMs ? warn : fail)(
-        measured,
-        'Synchronize both clocks by NTP: `timedatectl set-ntp true`',
-      )
+      const fix = 'Synchronize both clocks by NTP: `timedatectl set-ntp true`'
+      return offMs < clockFailMs ? warn(measured, fix) : fail(measured, fix)
     }),
   ),
   check('certificate', 'certificate', (certificate) => {

@@ -38,11 +38,15 @@ export const networkChecks = [
   ...goalChecks.map(({ name, judge }) =>
     check(name, 'packets', (results) => (results ? judge(results) : [])),
   ),
-  check('published ports', 'dataPathConditions', (conditions) =>
-    conditions.flatMap(({ port, text, isFault }) =>
-      port === undefined ? [] : affecting({ port }, (isFault ? fail : warn)(text, portFix)),
-    ),
-  ),
+  check('published ports', 'dataPathConditions', (conditions) => {
+    const verdicts: Verdict[] = []
+    for (const { port, text, isFault } of conditions) {
+      if (port === undefined) continue
+      const verdict = isFault ? fail(text, portFix) : warn(text, portFix)
+      verdicts.push(affecting({ port }, verdict))
+    }
+    return verdicts
+  }),
   check('firewall', 'missedRules', (rules) =>
     rules.map(({ rule, port }) =>
       affecting(
@@ -55,25 +59,20 @@ export const networkChecks = [
     ),
   ),
   check('DNS', 'dataPathConditions', (conditions) =>
-    conditions.flatMap(({ port, text }) =>
-      port === undefined ? affecting({}, warn(text, 'See the log: `journalctl -u skepd`')) : [],
-    ),
+    conditions
+      .filter(({ port }) => port === undefined)
+      .map(({ text }) => affecting({}, warn(text, 'See the log: `journalctl -u skepd`'))),
   ),
-  check('subnets', 'clashes', (clashes) =>
-    clashes.length === 0
-      ? ok('no network has addresses that this host uses')
-      : clashes.map(({ network, subnet, route, device }) =>
-          affecting(
-            network === gatewayNetworkName ? {} : { network },
-            warn(
-              `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,
-              network === gatewayNetworkName
-                ? 'Give it a free subnet, as docs/reference/networks.md describes'
-                : `Create the network again with a free subnet: ${inline(argv('docker network create --driver overlay --subnet SUBNET', network))}`,
-            ),
-          ),
-        ),
-  ),
+  check('subnets', 'clashes', (clashes) => {
+    if (clashes.length === 0) return ok('no network has addresses that this host uses')
+    return clashes.map(({ network, subnet, route, device }) => {
+      const measured = `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`
+      if (network === gatewayNetworkName)
+        return affecting({}, warn(measured, 'Give it a free subnet, as docs/reference/networks.md describes'))
+      const create = inline(argv('docker network create --driver overlay --subnet SUBNET', network))
+      return affecting({ network }, warn(measured, `Create the network again with a free subnet: ${create}`))
+    })
+  }),
 ]
 
 function judgePort(protocol: string, { port, owner, isNeeded }: PortState): Verdict {

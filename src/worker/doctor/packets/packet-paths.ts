@@ -12,7 +12,7 @@ export type Hook = (typeof hooks)[number]
 /** The name of the trace table's chains that run after all others. A packet that reaches one has passed the host. */
 export const lastChain = (hook: Hook): string => `after_${hook}`
 
-/** The way of one packet through the host, with its headers as they were at the last hook. */
+/** The path of one packet through the host, with its headers as they were at the last hook. */
 export interface PacketPath {
   hook: Hook
   /** Indexes of interfaces. 0 if the hook has none. */
@@ -33,7 +33,7 @@ export interface Header {
   /** The destination port. 0 for ICMP. */
   readonly port: number
   readonly bytes: number
-  /** True for an answer to a probe, unless it is inside a tunnel's packet. */
+  /** True for a reply to a probe, unless it is inside a tunnel's packet. */
   readonly isReply: boolean
 }
 
@@ -51,6 +51,7 @@ const NFTA_TRACE = {
 }
 const NFTA_VERDICT_CODE = 1
 const NF_DROP = 0
+const protocols: Readonly<Record<number, Header['protocol']>> = { 6: 'tcp', 17: 'udp' }
 const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 5: 'netdev', 7: 'bridge', 10: 'ip6' }
 
 /**
@@ -107,9 +108,11 @@ function decodeHeader(attributes: ReadonlyMap<number, Buffer>, mark: number): He
   const transport = attributes.get(NFTA_TRACE.TRANSPORT_HEADER)
   if (ip === undefined || transport === undefined) return undefined
   const isIpv4 = ip.readUInt8(0) >> 4 === 4
-  const [at, size] = isIpv4 ? [12, 4] : [8, 16]
-  const number = ip.readUInt8(isIpv4 ? 9 : 6)
-  const protocol = number === 6 ? 'tcp' : number === 17 ? 'udp' : 'icmp'
+  // The offset of the source address, which the destination address follows.
+  const at = isIpv4 ? 12 : 8
+  const size = isIpv4 ? 4 : 16
+  const protocol = protocols[ip.readUInt8(isIpv4 ? 9 : 6)] ?? 'icmp'
+  const echoRequest = isIpv4 ? 8 : 128
   const port = protocol === 'icmp' ? 0 : transport.readUInt16BE(2)
   return {
     source: attributeIp(ip.subarray(at, at + size)),
@@ -117,6 +120,6 @@ function decodeHeader(attributes: ReadonlyMap<number, Buffer>, mark: number): He
     protocol,
     port,
     bytes: isIpv4 ? ip.readUInt16BE(2) : 40 + ip.readUInt16BE(4),
-    isReply: protocol === 'icmp' ? transport.readUInt8(0) !== (isIpv4 ? 8 : 128) : port === mark,
+    isReply: protocol === 'icmp' ? transport.readUInt8(0) !== echoRequest : port === mark,
   }
 }

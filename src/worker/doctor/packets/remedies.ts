@@ -20,9 +20,8 @@ export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   const packetMatches = buildPacketMatches(end)
   const managed = ufwCommand(end, rule, packetMatches[0]) ?? firewalldCommand(end, rule)
   if (managed !== undefined) return `If they should pass: \`${managed}\``
-  const commands = packetMatches.map((match) =>
-    (rule.command === 'nft' ? nftCommand : iptablesCommand)(rule, match),
-  )
+  const formatCommand = rule.command === 'nft' ? nftCommand : iptablesCommand
+  const commands = packetMatches.map((match) => formatCommand(rule, match))
   return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
 }
 
@@ -39,14 +38,15 @@ function buildPacketMatches(end: PacketEnd): readonly [PacketMatch, ...PacketMat
 }
 
 /** Joins each option with its value, and leaves out those without one. */
-const options = (values: Readonly<Record<string, string | number | false | undefined>>): string =>
+const formatOptions = (values: Readonly<Record<string, string | number | false | undefined>>): string =>
   Object.entries(values)
-    .flatMap(([option, value]) => (value ? `${option} ${value}` : []))
+    .filter(([, value]) => Boolean(value))
+    .map(([option, value]) => `${option} ${value}`)
     .join(' ')
 
 function iptablesCommand({ command, table, chain }: DroppingRule, packetMatch: PacketMatch): string {
   const { input, output, source, protocol, port, isReply } = packetMatch
-  return `${command} ${options({
+  return `${command} ${formatOptions({
     '-t': table !== 'filter' && table,
     '-I': chain,
     '-i': input,
@@ -61,7 +61,7 @@ function iptablesCommand({ command, table, chain }: DroppingRule, packetMatch: P
 
 function nftCommand({ table, chain }: DroppingRule, packetMatch: PacketMatch): string {
   const { input, output, source, protocol, port, isReply } = packetMatch
-  const match = options({
+  const match = formatOptions({
     iifname: input && `"${input}"`,
     oifname: output && `"${output}"`,
     [source?.includes(':') ? 'ip6 saddr' : 'ip saddr']: source,
@@ -75,11 +75,11 @@ function nftCommand({ table, chain }: DroppingRule, packetMatch: PacketMatch): s
 /** Undefined if the rule is not one of ufw, or if its command cannot name these packets. */
 function ufwCommand({ hook, chains }: PacketEnd, { chain, text }: DroppingRule, packetMatch: PacketMatch) {
   const { input, output, source, protocol, port, isReply } = packetMatch
-  const isOwner = (text === undefined ? chains : [chain]).some((name) =>
-    /^ufw6?-(user|after|reject)-/.test(name),
-  )
+  // If a policy has dropped the packet, ufw is responsible if the packet has passed through its chains.
+  const candidates = text === undefined ? chains : [chain]
+  const isOwner = candidates.some((name) => /^ufw6?-(user|after|reject)-/.test(name))
   if (!isOwner || isReply || protocol === 'icmp') return undefined
-  const match = options({
+  const match = formatOptions({
     'in on': input,
     'out on': output,
     proto: protocol,
@@ -94,12 +94,17 @@ function firewalldCommand(
   { table }: DroppingRule,
 ) {
   if (table !== 'inet firewalld' || isReply) return undefined
-  const zone = chains.map((name) => /^filter_IN_([^_]+)$/.exec(name)?.[1]).find((name) => name !== undefined)
-  const what = protocol === 'icmp' ? 'protocol value=icmp' : `port port=${port} protocol=${protocol}`
-  const opening = `--add-rich-rule='rule family=ipv${source.includes(':') ? 6 : 4} source address=${source} ${what} accept'`
-  const change =
-    hook === 'forward'
-      ? `--zone=trusted --change-interface=${input}`
-      : `${zone ? `--zone=${zone} ` : ''}${opening}`
+  let change: string
+  if (hook === 'forward') {
+    change = `--zone=trusted --change-interface=${input}`
+  } else {
+    const family = source.includes(':') ? 'ipv6' : 'ipv4'
+    const what = protocol === 'icmp' ? 'protocol value=icmp' : `port port=${port} protocol=${protocol}`
+    change = `--add-rich-rule='rule family=${family} source address=${source} ${what} accept'`
+    const zone = chains
+      .map((name) => /^filter_IN_([^_]+)$/.exec(name)?.[1])
+      .find((name) => name !== undefined)
+    if (zone !== undefined) change = `--zone=${zone} ${change}`
+  }
   return `firewall-cmd ${change} && firewall-cmd --permanent ${change}`
 }

@@ -6,7 +6,7 @@ import { isIpv6 } from '../../dataplane/addresses.js'
 import { AF_INET, AF_INET6 } from '../../dataplane/netlink/constants.js'
 import { socketAddress } from '../../dataplane/netlink/messages.js'
 
-/** A packet that asks for an answer: a ping, the start of a TCP connection, or a datagram. */
+/** A packet that asks for a reply: a ping, the start of a TCP connection, or a datagram. */
 export interface Packet {
   /** The path of the network namespace that sends it. Absent for the host's. */
   readonly namespace?: string | undefined
@@ -15,7 +15,7 @@ export interface Packet {
   readonly port?: number
   /** The size of a ping. `full` is the largest that the sender would not fragment. Default: a small one. */
   readonly bytes?: number | 'full'
-  /** Makes a ping expire after this many hops. The error of the router there counts as its answer. */
+  /** Makes a ping expire after this many hops. That router's ICMP error counts as the reply. */
   readonly hops?: number
 }
 
@@ -55,7 +55,7 @@ const pollMs = 25
 const resendPolls = 16
 
 /**
- * Sends a packet until it is answered. It counts polls instead of time, so a busy process does not miss an answer.
+ * Resends a packet until a reply arrives. It counts polls instead of time, so a busy process does not miss a reply.
  * @param mark the ID of the ping, or the source port.
  * @throws if the namespace is gone.
  */
@@ -79,7 +79,7 @@ export async function sendPacket(
       const size = packet.bytes === 'full' ? readMtu(fd, packet) : (packet.bytes ?? smallBytes)
       const isDue = poll % resendPolls === 0 || size !== bytes
       bytes = size
-      if (isDue && packet.protocol !== 'tcp') transmit(fd, packet, ping(packet, mark, bytes))
+      if (isDue && packet.protocol !== 'tcp') transmit(fd, packet, buildPing(packet, mark, bytes))
       if (hasReply(fd, packet, mark, bytes)) return { outcome: 'answered', bytes }
     }
     return { outcome: 'lost', bytes }
@@ -120,13 +120,13 @@ function hasReply(fd: number, packet: Packet, mark: number, bytes: number): bool
     return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
   const received = Buffer.alloc(128)
   while (libc.recv(fd, received, received.length, 0) > 0) {
-    if (packet.protocol === 'udp' || responses(received, packet, mark, bytes)) return true
+    if (packet.protocol === 'udp' || isReplyToPing(received, packet, mark, bytes)) return true
   }
   return false
 }
 
 /** Whether a packet from a raw socket is the reply to a ping, or says that the ping has expired. */
-function responses(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
+function isReplyToPing(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
   const { headerBytes, icmp } = getFamily(packet)
   // Only IPv4 sockets receive the IP header.
   const message = isIpv6(packet.address) ? received : received.subarray(headerBytes)
@@ -139,7 +139,7 @@ function responses(received: Buffer, packet: Packet, mark: number, bytes: number
 }
 
 /** Returns an echo request that makes an IP packet of `bytes`, which is also its sequence number. */
-function ping(packet: Packet, mark: number, bytes: number): Buffer {
+function buildPing(packet: Packet, mark: number, bytes: number): Buffer {
   const { headerBytes, icmp } = getFamily(packet)
   const message = Buffer.alloc(bytes - headerBytes)
   message[0] = icmp.echo

@@ -4,7 +4,7 @@ import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
 import { hooks, decodePacketPaths, lastChain, type Header, type Hook } from './packet-paths.js'
 import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
 
-/** The last place on this host at which a probe or its answer was seen. */
+/** The last place on this host at which a probe or its reply was seen. */
 export interface PacketEnd extends Header {
   readonly hook: Hook
   /** Names of interfaces. Empty if the hook has none. */
@@ -35,7 +35,7 @@ export type Trace = (send: () => Promise<unknown>, isEncrypted: boolean) => Prom
 const NFNLGRP_NFTRACE = 9
 
 /**
- * Makes the kernel trace marked packets through the host's firewall while `work` runs. This changes no packet's fate.
+ * Makes the kernel trace marked packets through the host's firewall while `work` runs. Tracing neither drops nor accepts any.
  * @throws {CommandError} if `nft` fails.
  */
 export async function withTrace<T>(
@@ -58,18 +58,25 @@ export async function withTrace<T>(
     const before = await saveLegacy()
     socket.receive()
     await send()
-    const all = decodePacketPaths(socket.receive().messages, table, mark).filter(
-      ({ header, hasPassed }) => !tunnelPorts.includes(header.port) || (isEncrypted && !hasPassed),
+    const paths = decodePacketPaths(socket.receive().messages, table, mark).filter(
+      ({ header, hasPassed }) => {
+        if (!tunnelPorts.includes(header.port)) return true
+        // A tunnel's packet may belong to other traffic, so it counts only if it was dropped.
+        return isEncrypted && !hasPassed
+      },
     )
-    const packetPath =
-      all.find(({ drop }) => drop !== undefined) ?? all.find(({ hasPassed }) => !hasPassed) ?? all.at(-1)
+    // Prefer a packet that nftables has dropped, then one that has vanished, then the last one.
+    let packetPath = paths.find(({ drop }) => drop !== undefined)
+    packetPath ??= paths.find(({ hasPassed }) => !hasPassed)
+    packetPath ??= paths.at(-1)
     if (packetPath === undefined) return undefined
     const { hook, header, drop, hasPassed, chains } = packetPath
     const legacy = hasPassed ? undefined : legacyRule(before, await saveLegacy(), { hook, ...header })
-    const rule = drop
-      ? await nftablesRule(runner, drop)
-      : legacy && { command: 'iptables-legacy' as const, ...legacy }
-    const [input = '', output = ''] = [names.get(packetPath.input), names.get(packetPath.output)]
+    let rule: DroppingRule | undefined
+    if (drop !== undefined) rule = await nftablesRule(runner, drop)
+    else if (legacy !== undefined) rule = { command: 'iptables-legacy', ...legacy }
+    const input = names.get(packetPath.input) ?? ''
+    const output = names.get(packetPath.output) ?? ''
     return { ...header, hook, input, output, hasPassed, chains, ...(rule && { rule }) }
   }
   try {
@@ -81,7 +88,10 @@ export async function withTrace<T>(
   }
 }
 
-/** Has a chain before all others at each hook, so the trace shows the hook even if no firewall has a chain there. */
+/**
+ * Returns the nftables table that turns tracing on for the probes. It has a chain before all others at each hook, so
+ * the trace shows the hook even if no firewall has a chain there.
+ */
 function traceTable({ table, mark, tunnelPorts }: TraceOptions): string {
   const at = (bytes: number) => `@th,${8 * bytes},16 ${mark}`
   // A VXLAN packet has the headers of UDP, VXLAN, Ethernet and IP before those of the probe.

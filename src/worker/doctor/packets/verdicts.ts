@@ -67,23 +67,27 @@ export function toVerdict(result: PathProbeResult): Verdict {
       ? fail(text, 'Find the device between the nodes that drops large UDP packets')
       : skip(`cannot tell: ${text}`)
   }
+  const location = end === undefined ? '' : `: ${hopText(end)}`
   if (largestBytes > 0) {
-    const smaller =
-      end && `\`ip link set dev ${end.output || end.input} mtu ${end.bytes - bytes + largestBytes}\``
-    return fail(
-      `${subject} get no answer, but those of ${largestBytes} bytes do${end ? `: ${hopText(end)}` : ''}`,
-      `Lower the MTU on every node, also in its network configuration${smaller ? `: ${smaller}` : ''}`,
-    )
+    let remedy = 'Lower the MTU on every node, also in its network configuration'
+    if (end !== undefined) {
+      // On the traced interface, the packet may be larger than the ping, because of a tunnel's headers.
+      const mtu = largestBytes + (end.bytes - bytes)
+      remedy += `: \`ip link set dev ${end.output || end.input} mtu ${mtu}\``
+    }
+    return fail(`${subject} get no answer, but those of ${largestBytes} bytes do${location}`, remedy)
   }
-  const lost = `${subject} get no answer${end ? `: ${hopText(end)}` : ''}`
+
+  const lost = `${subject} get no answer${location}`
   if (end?.hasPassed === false)
     return fail(lost, 'See the routes, `ip rule` and `sysctl -a -r "rp_filter|forward"`')
-  if (end !== undefined && result.hasReplyForHost === true && end.hook === 'postrouting' && !end.isReply)
+  const hasLeftHost = end !== undefined && end.hook === 'postrouting' && !end.isReply
+  if (hasLeftHost && result.hasReplyForHost === true)
     return fail(
       `${lost}, but the host gets one`,
       'See whether the host translates their source: `nft list ruleset`',
     )
-  // Many routers answer no pings at all, and so do some hosts.
+  // Many routers ignore all pings, and so do some hosts.
   if (end !== undefined && (result.hasReplyForHost === false || goal === 'host'))
     return skip(`cannot tell: ${lost}`)
   if (goal !== 'node')

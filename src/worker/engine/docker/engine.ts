@@ -45,7 +45,7 @@ export class DockerEngine implements HostEngine {
    * request.
    */
   #isStale = true
-  #asking: Promise<void> | undefined
+  #reloading: Promise<void> | undefined
   /** True while skepd waits for the engine to come up, until it first reads and accepts the engine's `/info`. */
   #isExpected = true
   #onIdentified: () => void = () => undefined
@@ -232,19 +232,19 @@ export class DockerEngine implements HostEngine {
   /** Reloads the engine's versions and `/info` if stale. @throws {SwarmError} Unavailable if it is down or unusable. */
   #refresh(): Promise<void> {
     if (!this.#isStale) return Promise.resolve()
-    this.#asking ??= this.#askAgain().finally(() => {
-      this.#asking = undefined
+    this.#reloading ??= this.#reloadOrFail().finally(() => {
+      this.#reloading = undefined
     })
-    return this.#asking
+    return this.#reloading
   }
 
-  async #askAgain(): Promise<void> {
+  async #reloadOrFail(): Promise<void> {
     const before = this.description
     try {
-      await this.#ask()
+      await this.#readFacts()
     } catch (error) {
       if (this.#isExpected && !(error instanceof SwarmModeError))
-        throw new SwarmError('Unavailable', this.#expectedText(error), { cause: error })
+        throw new SwarmError('Unavailable', this.#describeWait(error), { cause: error })
       // Report every failure as Unavailable, so that tasks wait until the engine is fixed.
       throw hasCode(error, 'Unavailable')
         ? error
@@ -260,18 +260,18 @@ export class DockerEngine implements HostEngine {
 
   /**
    * Detects the engine's type and version at startup. If it is the same Podman as in skepd's previous run, we wait only
-   * for a ping and fetch the details in the background. Podman runs the package manager to answer `/version` and
+   * for a ping and fetch the details in the background. Podman runs the package manager to respond to `/version` and
    * `/info`, which can be so slow that the managers would give up on this restarting node.
    */
   async #resume(): Promise<void> {
     const info = this.#latest.last('/info')
-    if (this.kind !== 'podman' || info === undefined) return this.#ask()
+    if (this.kind !== 'podman' || info === undefined) return this.#readFacts()
     const { headers } = await this.#connection.call({ method: 'GET', path: '/_ping' }, this.#closed.signal)
     const isSame = 'libpod-api-version' in headers && headers['api-version'] === this.#facts.headerVersion
-    if (!isSame) return this.#ask()
+    if (!isSame) return this.#readFacts()
     this.#isStale = false
     this.resumedInfo = info
-    void this.#ask()
+    void this.#readFacts()
       // Mark the cached engine details as stale, so that the next request reloads them and reports the error.
       .catch(() => (this.#isStale = true))
       .finally(() => (this.resumedInfo = undefined))
@@ -281,7 +281,7 @@ export class DockerEngine implements HostEngine {
    * Reads the engine's versions and `/info`.
    * @throws {SwarmError} the same errors as `open`, or DeadlineExceeded if `/info` is slow and has no cached response.
    */
-  async #ask(): Promise<void> {
+  async #readFacts(): Promise<void> {
     this.#facts = { ...this.#facts, ...(await askVersions(this.socketPath, this.#closed.signal)) }
     this.#isStale = false
     try {
@@ -297,7 +297,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  #expectedText(error: unknown): string {
+  #describeWait(error: unknown): string {
     return (
       `skepd runs this node's tasks on ${this.description}, which does not answer yet (${errorText(error)}): ` +
       'start that engine, or leave it for good with skepd --engine simulated'

@@ -94,12 +94,9 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
   response.sendDate = false
   for (const [name, values] of endToEnd(incoming.rawHeaders)) response.setHeader(name, values)
   const { headers } = incoming
-  if (
-    headers['content-length'] === undefined &&
-    headers['transfer-encoding'] === undefined &&
-    response.req.method !== 'HEAD' &&
-    mayHaveBody(response.statusCode)
-  ) {
+  const hasFraming = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined
+  const hasBody = response.req.method !== 'HEAD' && mayHaveBody(response.statusCode)
+  if (hasBody && !hasFraming) {
     // The engine hijacked the connection (attach without upgrade), so the body ends when the connection closes.
     response.removeHeader('Transfer-Encoding')
     response.shouldKeepAlive = false

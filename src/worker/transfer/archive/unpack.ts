@@ -144,7 +144,7 @@ class TreeWriter {
     return `${parent.path}/${name}`
   }
 
-  /** Counts written bytes. Once per `writebackBytes`, checks the disk's room and returns true to request writeback. */
+  /** Counts written bytes. Once per `writebackBytes`, checks the free space and returns true to request writeback. */
   #account(bytes: number): boolean {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false
