@@ -419,20 +419,15 @@ export class TaskManager {
     { action }: Act,
     signal: AbortSignal,
   ): Promise<void> | undefined {
-    switch (action) {
-      case 'prepare':
-        return controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
-      case 'start':
-        return controller?.start(
-          signal,
-          (container) => this.#amend({ container }),
-          (message) => this.#amend({ message }),
-        )
-      case 'wait':
-        return this.#wait(signal)
-      case 'shutdown':
-        return controller?.shutdown(signal)
-    }
+    if (action === 'wait') return this.#wait(signal)
+    if (action === 'shutdown') return controller?.shutdown(signal)
+    if (action === 'prepare')
+      return controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))
+    return controller?.start(
+      signal,
+      (container) => this.#amend({ container }),
+      (message) => this.#amend({ message }),
+    )
   }
 
   async #wait(signal: AbortSignal): Promise<void> {

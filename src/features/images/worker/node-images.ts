@@ -132,7 +132,7 @@ export class NodeImages extends ImageSource {
     const digest = knownDigest ?? (await this.#fetchConfigDigest(image))
     this.#keep(digest, 'deploy')
     if (!(await cache.has(digest))) {
-      await this.#link.flush()
+      await this.#flushLayers()
       await cache.adopt(image.id, digest)
     }
     const manifest = blobs.find(digest)?.digest
@@ -172,20 +172,24 @@ export class NodeImages extends ImageSource {
       manifest = blobs.find(knownDigest)
     }
 
-    // An image gets its tag only after the engine's layers are flushed to disk.
     if (manifest === undefined) {
       const storing = this.#storeOnce(image, onProgress)
-      const flushing = isTagged ? Promise.resolve() : this.#link.flush()
+      const flushing = isTagged ? Promise.resolve() : this.#flushLayers()
       await Promise.all([storing, flushing])
       manifest = await storing
     } else if (!isTagged) {
-      await this.#link.flush()
+      await this.#flushLayers()
     }
 
     const digest = manifest.config.digest
     this.#keep(digest, 'deploy')
     if (!isTagged) await cache.adopt(id, digest)
     return { digest, platform, manifest: manifest.digest }
+  }
+
+  /** Call this before an image gets Skep's tag. Tasks trust a tagged image, so its layers must survive a power loss. */
+  async #flushLayers(): Promise<void> {
+    await this.#link.flush()
   }
 
   async receive(archive: AsyncIterable<Buffer>, isLimited = false): Promise<string> {
