@@ -11,7 +11,14 @@ import { errorText } from '../../model/errors.js'
 import { anonymousName } from '../../model/volumes/local-volumes.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
-import { receivesTraffic, hasKeptVolume, isDesired, isMonitored, isServing, getPortFault } from '../../model/tasks/task-predicates.js'
+import {
+  receivesTraffic,
+  hasKeptVolume,
+  isDesired,
+  isMonitored,
+  isServing,
+  getPortFault,
+} from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataChecker } from '../data/checker.js'
@@ -408,7 +415,7 @@ export class TaskManager {
   /** Starts the checks that run beside a `wait` step. A restart of the agent may have interrupted them. */
   #resumeWatches(): void {
     const mayListenLater =
-      this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
+      this.#status.portWait !== undefined || (this.#isAdopted && receivesTraffic(this.#task))
     if (mayListenLater) this.#awaitListening()
     if (this.#isAdopted) this.#reportIsolation()
     this.#timeHealth()

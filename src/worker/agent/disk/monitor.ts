@@ -3,7 +3,14 @@ import type { Env } from '../../../env/env.js'
 import { tryOr } from '../../../env/expected-errors.js'
 import type { IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { isFull, findWorstPressure, formatPressure, usedPercent, type DiskPressure, type MeasuredDisk } from '../../../model/nodes/disk.js'
+import {
+  isFull,
+  findWorstPressure,
+  formatPressure,
+  usedPercent,
+  type DiskPressure,
+  type MeasuredDisk,
+} from '../../../model/nodes/disk.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { pruneCall, type PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk } from '../../executor/engine-disk.js'
