@@ -1,7 +1,7 @@
 import { mapValues } from '../env/own.js'
 import { parsePort } from './ports.js'
 import { toBoolean, toBytes, toDuration, toFileMode, toInteger, toNumber, toText } from './scalars.js'
-import { shellWords } from './shell-words.js'
+import { splitShellWords } from './shell-words.js'
 import {
   asMapping,
   isList,
@@ -44,7 +44,7 @@ function named(key: string, others: Mapping = {}): Rewrite {
 }
 
 function command(value: Value): Value {
-  return typeof value === 'string' ? shellWords(value).words : value
+  return typeof value === 'string' ? splitShellWords(value).words : value
 }
 
 function toDevice(value: Value): Value {

@@ -4,14 +4,14 @@ export interface ShellWords {
   readonly operator?: string
 }
 
-const unescaped = (escape: string) => ({ '\\n': '\n', '\\t': '\t' })[escape] ?? escape.slice(1)
+const decodeEscape = (escape: string) => ({ '\\n': '\n', '\\t': '\t' })[escape] ?? escape.slice(1)
 
 /**
  * Splits a command into words as Compose does: at unquoted, unescaped spaces, up to the first shell operator. Nothing
  * is expanded.
  * @throws {Error} for an unterminated quote.
  */
-export function shellWords(command: string): ShellWords {
+export function splitShellWords(command: string): ShellWords {
   const words: string[] = []
   let word: string | undefined
   const pieces = command.matchAll(
@@ -29,7 +29,7 @@ export function shellWords(command: string): ShellWords {
       word = undefined
       continue
     }
-    word = (word ?? '') + (single ?? (double ?? escaped)?.replace(/\\./gs, unescaped) ?? piece)
+    word = (word ?? '') + (single ?? (double ?? escaped)?.replace(/\\./gs, decodeEscape) ?? piece)
   }
   return { words: word === undefined ? words : [...words, word] }
 }

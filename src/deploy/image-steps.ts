@@ -74,12 +74,12 @@ export const checkPlatforms: DeployStep = async (draft, context) => {
 export const uploadBuilds: DeployStep = async ({ services }, { api, images, isDeployer, project }) => {
   if (!isDeployer) return {}
   const digests = new Map<string, string>()
-  for (const image of unsentImages(services)) {
+  for (const image of listImagesToUpload(services)) {
     digests.set(image, await images.upload(image, api, project.model.name))
   }
 
   const pinned = services.map((spec) => {
-    if (!isUnsent(spec)) return spec
+    if (!needsUpload(spec)) return spec
     const image = getImage(spec)
     return withImage(spec, `${image}@${digests.get(image)}`, [])
   })
@@ -106,12 +106,12 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   })
   const kept = await Promise.all(conversions)
 
-  const returned = kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec)))
+  const readded = kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec)))
   return {
     services: kept.map(({ spec }) => spec),
     notes: kept.flatMap(({ notes }) => notes),
-    warnings: [...kept, ...returned].flatMap(({ warnings }) => warnings),
-    leaveData: [...draft.leaveData, ...returned.flatMap(({ leaveData }) => leaveData)],
+    warnings: [...kept, ...readded].flatMap(({ warnings }) => warnings),
+    leaveData: [...draft.leaveData, ...readded.flatMap(({ leaveData }) => leaveData)],
   }
 }
 
@@ -120,7 +120,7 @@ export const storeBuilds: DeployStep = async ({ services }, { images, options, c
   if (options.dryRun) return {}
   // Services with the same build have several names for one image.
   const byId = new Map<string, string>()
-  for (const name of unsentImages(services)) byId.set((await images.find(name))?.Id ?? name, name)
+  for (const name of listImagesToUpload(services)) byId.set((await images.find(name))?.Id ?? name, name)
   const deployed = new Set(current.map(getLocalDigest))
   const unstored = [...byId].filter(([id]) => !deployed.has(id)).map(([id, name]) => ({ id, name }))
   if (options.storesLater) return { unstored }
@@ -151,17 +151,17 @@ async function listNeverPulled(
 }
 
 /** Whether the service's image is only on the engine that builds. It gets a digest when the swarm has it. */
-function isUnsent(spec: ServiceSpec): boolean {
+function needsUpload(spec: ServiceSpec): boolean {
   return usesLocalImage(spec.Labels) && !getImage(spec).includes('@')
 }
 
-function unsentImages(services: readonly ServiceSpec[]): ReadonlySet<string> {
-  return new Set(services.filter(isUnsent).map(getImage))
+function listImagesToUpload(services: readonly ServiceSpec[]): ReadonlySet<string> {
+  return new Set(services.filter(needsUpload).map(getImage))
 }
 
 /** For a dry run, describes an image that is not uploaded yet as an ordinary image with its local platform. */
 async function withLocalPlatform(spec: ServiceSpec, { images }: DeployContext): Promise<ServiceSpec> {
-  if (!isUnsent(spec)) return spec
+  if (!needsUpload(spec)) return spec
   const { [imageSourceLabel]: _, ...Labels } = spec.Labels ?? {}
   const image = await images.find(getImage(spec))
   const platform = toPlatform({ architecture: image?.Architecture ?? '', os: image?.Os ?? '' })

@@ -22,7 +22,7 @@ interface Placed {
   readonly warnings: readonly string[]
 }
 
-const pinTo = (nodeId: string) => `node.id==${nodeId}`
+const buildNodeConstraint = (nodeId: string) => `node.id==${nodeId}`
 
 /**
  * Pins services to one node if they assume that everything runs on one host, as in Compose. These are services that use
@@ -73,7 +73,7 @@ export function pinToOneHost(
     const cause = findPinCause(spec, unconstrained) ?? 'proxy'
     const reason = pinReason(cause)
     if (isMovable(spec)) {
-      pinnedSpecs.set(spec, withPin(spec, cause, [pinTo(hostId)]))
+      pinnedSpecs.set(spec, withPin(spec, cause, [buildNodeConstraint(hostId)]))
       const text = `stays on the manager that first deployed it, because ${reason}`
       notes.push({ serviceName: spec.Name ?? '', text })
     } else {
@@ -136,7 +136,7 @@ function mayHaveData(spec: ServiceSpec, before: ServiceSpec): boolean {
  * that node, and unlike a constraint it lets a restore move them.
  * @param shared the paths that are not on a local disk, so that the swarm keeps no record of them.
  */
-export function withoutDataPins(
+export function convertPinsToDataNodes(
   services: readonly ServiceSpec[],
   shared: readonly string[],
 ): { readonly services: readonly ServiceSpec[]; readonly dataNodes: readonly DataNode[] } {
@@ -153,7 +153,7 @@ export function withoutDataPins(
       continue
     }
 
-    const Constraints = getConstraints(spec).filter((text) => text !== pinTo(nodeId))
+    const Constraints = getConstraints(spec).filter((text) => text !== buildNodeConstraint(nodeId))
     specs.push({ ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } })
     for (const { target } of mounts) dataNodes.push({ serviceName, target, nodeId })
   }

@@ -13,7 +13,7 @@ import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
 import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
-import { isDiscoverable, pinToOneHost, readsSocket, withoutDataPins } from './one-host.js'
+import { isDiscoverable, pinToOneHost, readsSocket, convertPinsToDataNodes } from './one-host.js'
 import { findProxyWarnings } from './proxies.js'
 
 export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
@@ -121,7 +121,7 @@ export const tieByData: DeployStep = async (draft, context) => {
   const bindPaths = dataMounts.filter(({ type }) => type === 'bind').map(({ source }) => source)
   const nodes = bindPaths.length === 0 ? [] : await planFiles(context).findPaths(bindPaths)
   const sharedPaths = nodes.flatMap(({ shared = [] }) => shared)
-  const { services, dataNodes } = withoutDataPins(draft.services, sharedPaths)
+  const { services, dataNodes } = convertPinsToDataNodes(draft.services, sharedPaths)
   return { services, dataNodes: [...draft.dataNodes, ...dataNodes] }
 }
 

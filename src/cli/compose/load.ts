@@ -26,7 +26,7 @@ import { merge, uniqueItems } from './merge.js'
 import { absolutePaths, defaultPaths } from './paths.js'
 import { ComposeError, withLocation, Positions } from '../../compose/positions.js'
 import { checkFile, checkProject } from '../../compose/schema.js'
-import { shellWords } from '../../compose/shell-words.js'
+import { splitShellWords } from '../../compose/shell-words.js'
 
 /** The context in which the files of one project are loaded. */
 export interface LoadContext {
@@ -86,7 +86,7 @@ function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']
   for (const name of Object.keys(services)) {
     for (const key of ['command', 'entrypoint']) {
       const value = getMappingAt(services, name)[key]
-      const operator = typeof value === 'string' ? shellWords(value).operator : undefined
+      const operator = typeof value === 'string' ? splitShellWords(value).operator : undefined
       if (operator === undefined) continue
       const path = ['services', name, key]
       const text = `ends before the first ${operator}, as in Compose. Quote that character, or run the command with sh -c`

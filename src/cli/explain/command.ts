@@ -22,7 +22,7 @@ each reason to wait. If no task waits, explains the newest one.`,
   .addOption(formatOption('Text for people, or a list of the responses of /skep/v1/tasks/ID/explain'))
   .action(async (name, { format }) => {
     const api = connect()
-    const taskIds = await tasksToExplain(api, name)
+    const taskIds = await findTasksToExplain(api, name)
     const explanations = await Promise.all(
       taskIds.map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
     )
@@ -33,7 +33,7 @@ each reason to wait. If no task waits, explains the newest one.`,
  * Resolves the name of a task or service to the IDs of the tasks to explain.
  * @throws {Error} if no task or service has this name, or the service has no tasks.
  */
-async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
+async function findTasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   let service: readonly string[]
   try {
     service = await findServices(api, name)
@@ -74,11 +74,11 @@ type NodeVerdict = Explanation['nodes'][number]
 export function formatExplanation(explanation: Explanation): string {
   const { taskName, summary, strategy, nodes, nodeId, localData } = explanation
   const rows = nodes.map((node) => [
-    nodeName(node, nodes),
-    verdictText(node, nodeId),
+    formatNodeName(node, nodes),
+    formatVerdict(node, nodeId),
     `${formatCpus(node.nanoCpus.reserved)} of ${formatCpus(node.nanoCpus.total)}`,
     `${formatBytes(node.memoryBytes.reserved)} of ${formatBytes(node.memoryBytes.total)}`,
-    ...(hasGenerics(nodes) ? [genericText(node)] : []),
+    ...(hasGenerics(nodes) ? [formatGenerics(node)] : []),
     `${node.activeTasks} (${node.activeTasksOfService})`,
     node.reasons.map(({ text }) => text).join('; '),
   ])
@@ -104,13 +104,13 @@ export function formatExplanation(explanation: Explanation): string {
 }
 
 /** Returns a node's hostname, and adds its ID if several nodes share the hostname. */
-function nodeName({ hostname, nodeId }: NodeVerdict, nodes: readonly NodeVerdict[]): string {
+function formatNodeName({ hostname, nodeId }: NodeVerdict, nodes: readonly NodeVerdict[]): string {
   if (hostname === '') return nodeId
   const isShared = nodes.some((other) => other.hostname === hostname && other.nodeId !== nodeId)
   return isShared ? `${hostname} (${nodeId})` : hostname
 }
 
-function verdictText({ nodeId, fits }: NodeVerdict, taskNodeId: string | undefined): string {
+function formatVerdict({ nodeId, fits }: NodeVerdict, taskNodeId: string | undefined): string {
   if (nodeId === taskNodeId) return fits ? 'here' : 'here, no longer fits'
   return fits ? 'fits' : 'no'
 }
@@ -119,6 +119,6 @@ function hasGenerics(nodes: readonly NodeVerdict[]): boolean {
   return nodes.some(({ genericResources }) => genericResources.length > 0)
 }
 
-function genericText({ genericResources }: NodeVerdict): string {
+function formatGenerics({ genericResources }: NodeVerdict): string {
   return genericResources.map(({ kind, reserved, total }) => `${kind} ${reserved} of ${total}`).join(', ')
 }

@@ -1,7 +1,7 @@
 import { relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating } from '../../client/daemon-client.js'
-import { shellWords } from '../../compose/shell-words.js'
+import { splitShellWords } from '../../compose/shell-words.js'
 import { escapedVariable } from '../../compose/stack/adapt/templates.js'
 import { asText } from '../../compose/tree.js'
 import { parseVolume } from '../../compose/volumes.js'
@@ -120,7 +120,7 @@ function toContainerOverrides({ env, user, workdir, entrypoint }: ContainerFlags
 
   // As in Docker, `--entrypoint ''` clears the image's entrypoint.
   if (entrypoint === '') overrides.Command = ['']
-  else if (entrypoint !== undefined) overrides.Command = [...shellWords(entrypoint).words]
+  else if (entrypoint !== undefined) overrides.Command = [...splitShellWords(entrypoint).words]
   return overrides
 }
 

@@ -58,7 +58,7 @@ import { KeptPorts } from './ports/kept-ports.js'
 import { listSourceAddresses } from './ports/local-addresses.js'
 import { DataPathNetworkSchema } from './attach/network-records.js'
 import { SavedGateway } from './saved-gateway.js'
-import { usableNodes, type UsableNodes } from './usable-nodes.js'
+import { filterUsableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 import { Iptables } from './apply/iptables.js'
 import { unknownUserRules, type UserRules } from './plan/user-rules.js'
@@ -153,7 +153,7 @@ export class KernelDataPath implements DataPath {
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
   #tables: NetworkTables | undefined
-  /** Caches the result of `usableNodes` for the latest node table. */
+  /** Caches the result of `filterUsableNodes` for the latest node table. */
   #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
   #silent: ReadonlySet<string> = new Set()
   /** The networks that exist on the engine, by ID. */
@@ -333,7 +333,7 @@ export class KernelDataPath implements DataPath {
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
     const known = this.#usable?.faults ?? []
-    this.#usable = { ...usableNodes(sent), of: sent.nodes }
+    this.#usable = { ...filterUsableNodes(sent), of: sent.nodes }
     for (const what of this.#usable.faults)
       if (!known.includes(what)) this.#env.log.warn({ what }, 'dataplane: left out a peer')
     return this.#usable.nodes

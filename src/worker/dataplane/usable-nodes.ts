@@ -11,7 +11,10 @@ export interface UsableNodes {
  * Drops nodes that have an invalid address, and strips duplicate WireGuard keys. One bad address
  * makes `nft` reject all rules, and WireGuard needs unique keys because it identifies peers by key.
  */
-export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
+export function filterUsableNodes({
+  nodes: all,
+  nodeId,
+}: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
   const nodes = new Map<string, DataPathNode>()
   const faults: string[] = []
   const keys = new Set([all.get(nodeId)?.publicKey])

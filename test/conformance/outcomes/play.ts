@@ -9,7 +9,7 @@ import { isAccepted } from './listed.js'
 import { Observer } from './observe.js'
 import type { Round, Step } from './round.js'
 
-const lookEveryMs = 1000
+const checkEveryMs = 1000
 /** A step is over once nothing is left to wait for, and nothing has changed for this long. It outlasts a warm-up. */
 const quietMs = 3500
 /** A step is stuck once no scene has made progress for this long. A busy machine is slow, but does make progress. */
@@ -86,6 +86,6 @@ async function playStep(
       await Promise.all(users)
       return outcome
     }
-    await sleep(lookEveryMs)
+    await sleep(checkEveryMs)
   }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { checkExternals } from '../../../src/deploy/externals.js'
 import { findServicesWithData } from '../../../src/compose/files/found-data.js'
-import { pinToOneHost, withoutDataPins } from '../../../src/deploy/one-host.js'
+import { pinToOneHost, convertPinsToDataNodes } from '../../../src/deploy/one-host.js'
 import type { ErrorDetails, SwarmError } from '../../../src/model/errors.js'
 import { checkLabels } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
@@ -35,7 +35,7 @@ test('the record of its data replaces the pin of a service, and the others follo
   const withData = socket.replace(']', ', "/srv/certs:/certs"]')
   const specs = specsOf(withData, 'labels: [a=b]')
   const pinned = pinToOneHost(specs, [], 'here').services
-  const { services, dataNodes } = withoutDataPins(pinned, [])
+  const { services, dataNodes } = convertPinsToDataNodes(pinned, [])
   assert.deepEqual(
     services.map(({ TaskTemplate: task }) => task?.Placement?.Constraints),
     [[], [here]],
@@ -44,7 +44,7 @@ test('the record of its data replaces the pin of a service, and the others follo
     dataNodes.map(({ target, nodeId }) => [target, nodeId]),
     [['/certs', 'here']],
   )
-  assert.deepEqual(withoutDataPins(pinned, ['/srv/certs']).services, pinned)
+  assert.deepEqual(convertPinsToDataNodes(pinned, ['/srv/certs']).services, pinned)
 
   const nodes = [{ nodeId: 'restored', hostname: 'h' }]
   const data = [{ type: 'bind', source: '/srv/certs', target: '/certs', nodes, slots: [1] }]

@@ -5,14 +5,14 @@ import { toServiceName } from './swarm-names.js'
 
 /** Replaces `volumes_from` with the other service's mounts. Anonymous volumes get a name so that they can be shared. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
-  const lenders = new Set(
+  const sourceServices = new Set(
     Object.values(model.services).flatMap(({ volumes_from: from = [] }) =>
       from.map((source) => source.split(':')[0]),
     ),
   )
   const volumes: Record<string, VolumeModel> = { ...model.volumes }
-  const named = (key: string, mount: MountModel): MountModel => {
-    if (!lenders.has(key) || mount.type !== 'volume' || mount.source !== undefined) return mount
+  const nameIfShared = (key: string, mount: MountModel): MountModel => {
+    if (!sourceServices.has(key) || mount.type !== 'volume' || mount.source !== undefined) return mount
     const source = `${key}${mount.target.replace(/[^\w.-]/g, '_')}`
     volumes[source] = { name: `${model.name}_${source}` }
     return { ...mount, source }
@@ -20,9 +20,9 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
   // This recursion terminates, because `checkReferences` has already rejected `volumes_from` cycles.
   const listMounts = (key: string): readonly MountModel[] => {
     const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
-    const borrowed = from.flatMap((text) => {
-      const [lender = '', access] = text.split(':')
-      const mounts = listMounts(lender).filter(({ type }) => type !== 'tmpfs')
+    const inherited = from.flatMap((text) => {
+      const [sourceService = '', access] = text.split(':')
+      const mounts = listMounts(sourceService).filter(({ type }) => type !== 'tmpfs')
       if (mounts.length === 0)
         report.refuse(
           ['services', key, 'volumes_from'],
@@ -30,7 +30,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
         )
       return mounts.map((mount) => (access === 'ro' ? { ...mount, read_only: true } : mount))
     })
-    const all = [...borrowed, ...own.map((mount) => named(key, mount))]
+    const all = [...inherited, ...own.map((mount) => nameIfShared(key, mount))]
     return [...new Map(all.map((mount) => [mount.target, mount])).values()]
   }
   const adapted = mapServices(model, (service, key) => {
@@ -41,7 +41,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
       'shares the volumes that the file lists, but no VOLUME of an image',
     )
     const entries = from.map((entry) =>
-      entry.replace(/^[^:]+/, (lender) => toServiceName(model.name, lender)),
+      entry.replace(/^[^:]+/, (sourceService) => toServiceName(model.name, sourceService)),
     )
     const labels = { ...service.labels, [volumesFromLabel]: entries.join() }
     return { ...service, labels, volumes: listMounts(key) }

@@ -82,12 +82,12 @@ export class Leases {
 
   /** Resolves when the task's container may start, or `signal` aborts. */
   async admit(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const needed = () => this.#active.filter(({ key }) => usesData(task, [key]))
-    const mayStart = () => needed().every((lease) => this.#isValid(lease))
-    if (needed().length === 0) return
+    const listNeededLeases = () => this.#active.filter(({ key }) => usesData(task, [key]))
+    const mayStart = () => listNeededLeases().every((lease) => this.#isValid(lease))
+    if (listNeededLeases().length === 0) return
     if (!mayStart()) this.renewSoon()
     await this.#change.until(mayStart, signal)
-    if (!signal.aborted) await this.#tell(this.#buildAlarms(needed()))
+    if (!signal.aborted) await this.#tell(this.#buildAlarms(listNeededLeases()))
   }
 
   #isValid({ isRenewed, sinceMs, delayMs }: ActiveLease): boolean {
@@ -126,8 +126,8 @@ export class Leases {
     const { env, tasks } = this.#context
     const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
     // The data may have failed over to another node, and the assignments that say so may not have arrived yet.
-    const doubted = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
-    for (const user of listDataUsers(tasks(), doubted))
+    const expiredKeys = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
+    for (const user of listDataUsers(tasks(), expiredKeys))
       if (user.status.state < TaskState.Running) user.stop(expiredText)
     for (const { key } of this.#active) this.#queue.forget(key)
     for (const { key, sinceMs, delayMs } of leases)

@@ -58,7 +58,7 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
     }
 
     function call(volume: Volume, step: CsiStep, signal: AbortSignal): Promise<RecordOutcome> {
-      const run = (until: AbortSignal) => runStep(access, store.view, volume, step, until)
+      const run = (anySignal: AbortSignal) => runStep(access, store.view, volume, step, anySignal)
       return withDeadline(env, csiTimeoutMs, (deadline) =>
         withAnySignal([signal, deadline], run).catch((error: unknown) => {
           const timeoutText = `plugin ${volume.spec.Driver.Name} did not ${step.call} it in ${csiTimeoutMs / 1000} s`

@@ -4,7 +4,7 @@ import { findProblems } from '../../../manager/problems/index.js'
 import { buildLeaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
-import { lookEveryMs, send } from './post.js'
+import { checkEveryMs, send } from './post.js'
 import { heartbeatProblemId } from './problems.js'
 
 const beatEveryMs = 60_000
@@ -51,7 +51,7 @@ export function createHeartbeatLoop(manager: ProblemSource, web: Web): LoopFacto
         queue.take()
         const { heartbeat, awaitsTakeOver } = getCluster(store.view) ?? {}
         if (heartbeat === undefined) return
-        queue.addAfter(wholeCluster, lookEveryMs)
+        queue.addAfter(wholeCluster, checkEveryMs)
         // A swarm restored for a recovery drill must not send the original's heartbeat, which would hide its failure.
         if (awaitsTakeOver || env.monotonicMs() < dueAtMs || queue.isRunning(beat)) return
         const { open } = findProblems(

@@ -7,7 +7,7 @@ import { problemId } from '../../../manager/problems/problem.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { getHostname } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
-import { lastsMs, postBackoff, postNotification, remindAfterMs } from './post.js'
+import { announceAfterMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 
 const key = 'leader'
 const noLeader = noLeaderProblem()
@@ -39,7 +39,7 @@ export class LeaderLossNotifier implements LeaderWatch {
     this.#isLost = !hasLeader
     this.#changedAtMs = this.#env.nowMs()
     this.#queue.forget(key)
-    if (this.#isLost !== this.#node.isAnnounced()) this.#queue.addAfter(key, lastsMs)
+    if (this.#isLost !== this.#node.isAnnounced()) this.#queue.addAfter(key, announceAfterMs)
     else if (this.#isLost) this.#queue.addAfter(key, remindAfterMs)
   }
 
@@ -67,7 +67,7 @@ export class LeaderLossNotifier implements LeaderWatch {
         throw error
       })
       this.#posts++
-      if (this.#isLost !== isLost) this.#queue.addAfter(key, lastsMs)
+      if (this.#isLost !== isLost) this.#queue.addAfter(key, announceAfterMs)
       else if (isLost) this.#queue.addAfter(key, remindAfterMs)
       await remember(isLost).catch((error: unknown) =>
         this.#env.log.warn({ err: error }, 'could not save that a notification was sent'),

@@ -12,7 +12,7 @@ import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'
-import { lastsMs, lookEveryMs, postBackoff, postNotification, remindAfterMs } from './post.js'
+import { announceAfterMs, checkEveryMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 import { undeliveredId } from './problems.js'
 
 /** These two limit the size of the cluster object. */
@@ -54,7 +54,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       const nowMs = env.monotonicMs()
       const topics = [...begun.map(getTopic), ...ended.map(({ topic }) => topic)]
       changedAtMs = new Map(topics.map((topic) => [topic, changedAtMs.get(topic) ?? nowMs]))
-      const hasLasted = (topic: string) => nowMs - (changedAtMs.get(topic) ?? nowMs) >= lastsMs
+      const hasLasted = (topic: string) => nowMs - (changedAtMs.get(topic) ?? nowMs) >= announceAfterMs
       const due = new Set(
         announced.flatMap(({ topic, atMs }) => (Math.abs(env.nowMs() - atMs) < remindAfterMs ? [] : topic)),
       )
@@ -112,7 +112,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
         const cluster = getCluster(store.view)
         if (cluster?.notify === undefined) return
         const state = cluster.notify
-        queue.addAfter(wholeCluster, lookEveryMs)
+        queue.addAfter(wholeCluster, checkEveryMs)
         const current = lastingChanges(state)
         if (queue.isRunning(delivery) || queue.isWaiting(delivery)) return
         const changes = unsent ?? current

@@ -10,10 +10,10 @@ import { commandLine } from '../../../model/text/shell.js'
 /**
  * A problem is announced after it has lasted this long. Its end is announced after the same delay, to avoid flapping.
  */
-export const lastsMs = 60_000
+export const announceAfterMs = 60_000
 /** A problem that nobody has acknowledged is posted again after this time. */
 export const remindAfterMs = 24 * 3600_000
-export const lookEveryMs = 10_000
+export const checkEveryMs = 10_000
 export const postBackoff = { firstMs: 5000, maxMs: 300_000 }
 
 const timeoutMs = 10_000
@@ -60,8 +60,8 @@ export async function postNotification(
     ),
     id,
     swarmId,
-    begun: begun.map(printableProblem),
-    ...(lasting.length > 0 && { lasting: lasting.map(printableProblem) }),
+    begun: begun.map(sanitizeProblem),
+    ...(lasting.length > 0 && { lasting: lasting.map(sanitizeProblem) }),
     ended: ended.map(({ text }) => ({ text: printable(text, ' ') })),
   })
   const request = { method: 'POST', url: notify.url, headers: { 'Content-Type': 'application/json' }, body }
@@ -90,10 +90,10 @@ export async function send(env: Env, web: Web, request: WebRequest): Promise<str
 
 /** Drops a command that the escaping would change, because it would then name another path. */
 function withIntactCommand({ text, command }: Remedy): Remedy {
-  return command?.every((word) => forChat(word) === word) === true ? { text, command } : { text }
+  return command?.every((word) => escapeForChat(word) === word) === true ? { text, command } : { text }
 }
 
-function printableProblem(problem: Problem): unknown {
+function sanitizeProblem(problem: Problem): unknown {
   return JSON.parse(
     JSON.stringify({ ...problem, remedies: problem.remedies.map(withIntactCommand) }),
     (_key, value: unknown) => (typeof value === 'string' ? printable(value, ' ') : value),
@@ -120,11 +120,11 @@ function formatNotification(sender: string, { remark, begun, lasting = [], ended
       ? [`There are ${lines.length - maxLines} more changes. See 'skep status'.`]
       : []),
   ]
-    .map(forChat)
+    .map(escapeForChat)
     .join('\n')
 }
 
-function forChat(text: string): string {
+function escapeForChat(text: string): string {
   return printable(text, ' ')
     .replaceAll(/\s+/g, ' ')
     .replaceAll(/[&<>@\]]/g, (char) => escapes[char] ?? char)

@@ -4,7 +4,7 @@ import type { DataPathNode } from '../../../model/networks/data-path.js'
 import { getEncryptionPhase } from '../../../model/networks/encryption.js'
 import type { Node } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
-import { seenAddress } from './rows.js'
+import { getObservedAddress } from './rows.js'
 
 /** A conflict in which a node claims an address or key that another node owns. */
 export interface ClaimConflict {
@@ -36,15 +36,15 @@ export class Claims {
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
     const before = this.#claims.get(nodeId) ?? []
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
-    let now = row === undefined || row.simulated === true ? [] : listClaims(row)
+    let after = row === undefined || row.simulated === true ? [] : listClaims(row)
     // While all nodes send through the tunnel, only the key identifies a node. So they may share the address of a NAT.
     const phase = getEncryptionPhase(getCluster(this.#view))
-    if (phase === 'on' || phase === 'preparing-off') now = now.filter((claim) => claim !== row?.addr)
+    if (phase === 'on' || phase === 'preparing-off') after = after.filter((claim) => claim !== row?.addr)
     for (const claim of before) deleteFrom(this.#claimants, claim, nodeId)
-    this.#claims.set(nodeId, now)
-    if (now.length === 0) this.#claims.delete(nodeId)
-    const others = new Set([...before, ...now].flatMap((claim) => [...(this.#claimants.get(claim) ?? [])]))
-    for (const claim of now) getOrInsert(this.#claimants, claim, () => new Set()).add(nodeId)
+    this.#claims.set(nodeId, after)
+    if (after.length === 0) this.#claims.delete(nodeId)
+    const others = new Set([...before, ...after].flatMap((claim) => [...(this.#claimants.get(claim) ?? [])]))
+    for (const claim of after) getOrInsert(this.#claimants, claim, () => new Set()).add(nodeId)
     return others
   }
 
@@ -78,7 +78,7 @@ function precedes(a: Node, b: Node, claim: string): boolean {
   const ranks = [
     // A node that is down loses to any other, so that a reinstalled host can rejoin as a new node with its old address.
     (node: Node) => (node.status.state === 'down' ? 1 : 0),
-    (node: Node) => (seenAddress(node) === claim ? 0 : 1),
+    (node: Node) => (getObservedAddress(node) === claim ? 0 : 1),
     (node: Node) => node.claimedSince?.[claim] ?? 0,
   ]
   for (const rank of ranks) if (rank(a) !== rank(b)) return rank(a) < rank(b)

@@ -87,11 +87,11 @@ export function buildNodeRow(node: Node): DataPathNode | undefined {
 /** Returns the address to which other nodes send packets for this node's containers. */
 export function dataPathAddress(node: Node): string | undefined {
   const named = node.dataPath?.addr ?? ''
-  return named === '' ? seenAddress(node) : hostAddress(named)
+  return named === '' ? getObservedAddress(node) : hostAddress(named)
 }
 
 /** Returns the node's address as the managers see it. Undefined before its first session. */
-export function seenAddress(node: Node): string | undefined {
+export function getObservedAddress(node: Node): string | undefined {
   return hostAddress(statusAddress(node.managerAddr, node.status.addr))
 }
 

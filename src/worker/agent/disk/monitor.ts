@@ -104,10 +104,10 @@ export class DiskMonitor {
     const above = this.cleanAbovePercent
     if (cleaner === undefined || above === undefined || this.#isCleaning || this.#isBelow(above)) return
     if (this.#host.engine?.isPulling === true && this.#pressure === undefined) return
-    const facts = [this.#host.engine?.pulls, this.#pressure, above]
+    const inputs = [this.#host.engine?.pulls, this.#pressure, above]
     const isFresh = this.#env.monotonicMs() - (this.#cleaned?.atMs ?? -Infinity) < cleanAgainMs
-    if (isFresh && isDeepStrictEqual(facts, this.#cleaned?.facts)) return
-    void this.#clean(cleaner, above * cleanedFraction, facts)
+    if (isFresh && isDeepStrictEqual(inputs, this.#cleaned?.facts)) return
+    void this.#clean(cleaner, above * cleanedFraction, inputs)
   }
 
   /** See `Cleaner.onNeeded`. */
@@ -128,7 +128,7 @@ export class DiskMonitor {
     })
   }
 
-  async #clean(cleaner: Cleaner, targetPercent: number, facts: unknown): Promise<void> {
+  async #clean(cleaner: Cleaner, targetPercent: number, inputs: unknown): Promise<void> {
     this.#isCleaning = true
     try {
       const { warnings, isInterrupted } = await this.#cleanings.run(() =>
@@ -141,7 +141,7 @@ export class DiskMonitor {
     } finally {
       this.#isCleaning = false
     }
-    this.#cleaned = { atMs: this.#env.monotonicMs(), facts }
+    this.#cleaned = { atMs: this.#env.monotonicMs(), facts: inputs }
     this.check()
   }
 

@@ -8,7 +8,7 @@ import type { HostPortClaim } from '../plan/published.js'
 import { readSavedState } from '../saved-state.js'
 
 /** How often to look whether the programs still listen. */
-const lookEveryMs = 30_000
+const checkEveryMs = 30_000
 
 export interface KeptPortsOptions {
   readonly env: Env
@@ -69,7 +69,7 @@ export class KeptPorts {
     const nowMs = env.monotonicMs()
     if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#findRecord(claim) === undefined)) {
       const owners = (await listeners()).filter(({ isContainer }) => !isContainer)
-      this.#nextLookMs = nowMs + lookEveryMs
+      this.#nextLookMs = nowMs + checkEveryMs
       for (const claim of refused) this.#note(claim, owners, nowMs)
     }
     const text = JSON.stringify([...this.#kept])

@@ -5,7 +5,7 @@ import { interpolate } from '../../../../src/cli/compose/interpolate.js'
 import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
 import { parsePort } from '../../../../src/compose/ports.js'
 import { toBoolean, toNumber } from '../../../../src/compose/scalars.js'
-import { shellWords } from '../../../../src/compose/shell-words.js'
+import { splitShellWords } from '../../../../src/compose/shell-words.js'
 import { asTexts, without, type Mapping } from '../../../../src/compose/tree.js'
 import { parseVolume } from '../../../../src/compose/volumes.js'
 import type { Environment } from '../../../../src/compose/model.js'
@@ -69,12 +69,14 @@ test('a short volume is a bind mount if its source is a path', () => {
 })
 
 test('a command is split as a shell would split it', () => {
-  assert.deepEqual(shellWords(String.raw` a\ b  '' "c\"d" $(e f) `), { words: ['a b', '', 'c"d', '$(e f)'] })
+  assert.deepEqual(splitShellWords(String.raw` a\ b  '' "c\"d" $(e f) `), {
+    words: ['a b', '', 'c"d', '$(e f)'],
+  })
   assert.deepEqual(
-    ['a 2>b', 'a x2>b', 'a 2|b', 'a >b'].map((text) => shellWords(text).words),
+    ['a 2>b', 'a x2>b', 'a 2|b', 'a >b'].map((text) => splitShellWords(text).words),
     [['a'], ['a', 'x2'], ['a', '2'], ['a']],
   )
-  assert.throws(() => shellWords("a 'b"), /quote without an end/)
+  assert.throws(() => splitShellWords("a 'b"), /quote without an end/)
 })
 
 test('texts become booleans and numbers, or are refused', () => {
@@ -146,8 +148,8 @@ test('a short volume has only the options that it names', () => {
 })
 
 test('a command may end with a word, an operator or an escaped quote', () => {
-  assert.deepEqual(shellWords('a "b c"'), { words: ['a', 'b c'] })
-  assert.deepEqual(shellWords('a\\" "b"|c'), { words: ['a"', 'b'], operator: '|' })
+  assert.deepEqual(splitShellWords('a "b c"'), { words: ['a', 'b c'] })
+  assert.deepEqual(splitShellWords('a\\" "b"|c'), { words: ['a"', 'b'], operator: '|' })
 })
 
 test('a later item replaces an earlier one only if both mean the same thing', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { usableNodes } from '../../../../src/worker/dataplane/usable-nodes.js'
+import { filterUsableNodes } from '../../../../src/worker/dataplane/usable-nodes.js'
 
 test('invalid addresses and duplicate keys of peers are dropped, and the rest is kept', () => {
   const rows = [
@@ -10,7 +10,10 @@ test('invalid addresses and duplicate keys of peers are dropped, and the rest is
     { id: 'good', index: 4, addr: 'FD00::4', ipv6: true as const, publicKey: 'a' },
     { id: 'twin', index: 5, addr: '10.0.0.5', publicKey: 'a' },
   ]
-  const { nodes, faults } = usableNodes({ nodeId: 'self', nodes: new Map(rows.map((row) => [row.id, row])) })
+  const { nodes, faults } = filterUsableNodes({
+    nodeId: 'self',
+    nodes: new Map(rows.map((row) => [row.id, row])),
+  })
   assert.deepEqual(
     [...nodes.values()],
     [
@@ -32,5 +35,5 @@ test('simulated nodes and nodes without keys are kept as they are, also before t
     { id: 'plain', index: 3, addr: '10.0.0.3' },
   ]
   const nodes = new Map(rows.map((row) => [row.id, row]))
-  assert.deepEqual(usableNodes({ nodeId: 'self', nodes }), { nodes, faults: [] })
+  assert.deepEqual(filterUsableNodes({ nodeId: 'self', nodes }), { nodes, faults: [] })
 })
