@@ -14,6 +14,8 @@ const decodeEscape = (escape: string) => ({ '\\n': '\n', '\\t': '\t' })[escape] 
 export function splitShellWords(command: string): ShellWords {
   const words: string[] = []
   let word: string | undefined
+  // Matches one of: white space, 'single quotes', "double quotes", an escape, `command`, $(command), an unmatched quote
+  // or backslash, an operator, or any other character.
   const pieces = command.matchAll(
     /\s+|'([^']*)'|"((?:[^"\\]|\\.)*)"|(\\.)|`[^`]*`|\$\([^)]*\)|(['"\\])|([;&|<>])|./gs,
   )
@@ -29,7 +31,11 @@ export function splitShellWords(command: string): ShellWords {
       word = undefined
       continue
     }
-    word = (word ?? '') + (single ?? (double ?? escaped)?.replace(/\\./gs, decodeEscape) ?? piece)
+    word ??= ''
+    if (single !== undefined) word += single
+    else if (double !== undefined) word += double.replace(/\\./gs, decodeEscape)
+    else if (escaped !== undefined) word += decodeEscape(escaped)
+    else word += piece
   }
   return { words: word === undefined ? words : [...words, word] }
 }

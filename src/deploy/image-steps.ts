@@ -24,7 +24,7 @@ export const validateBeforeBuilds: DeployStep = async (draft, context) => {
   if (context.builder !== undefined) await dryRun(draft, context)
 }
 
-/** Drops the builds whose image can be pulled, and marks the services whose image comes from no registry. */
+/** Skips each build whose image can be pulled instead. Labels the services whose image is local, not from a registry. */
 export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   const { builder, known } = context
   const localServices = known.deployed.filter(({ spec }) => usesLocalImage(spec.Labels))
@@ -70,7 +70,10 @@ export const checkPlatforms: DeployStep = async (draft, context) => {
   }
 }
 
-/** Sends a deployer's builds to the manager, and pins their services to the digests that it returns. */
+/**
+ * A user with the `deploy` role may not build on a manager's engine. This step uploads the images that such a user has
+ * built to the manager, and pins their services to the digests that it returns.
+ */
 export const uploadBuilds: DeployStep = async ({ services }, { api, images, isDeployer, project }) => {
   if (!isDeployer) return {}
   const digests = new Map<string, string>()
@@ -106,6 +109,7 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   })
   const kept = await Promise.all(conversions)
 
+  // A service that was removed and is now added again may still have volumes from before.
   const readded = kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec)))
   return {
     services: kept.map(({ spec }) => spec),
@@ -115,7 +119,7 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   }
 }
 
-/** Has the manager store the new images of its engine, so that other nodes can copy them. */
+/** Asks the manager to copy new images from its engine to the swarm's image store, from which other nodes get them. */
 export const storeBuilds: DeployStep = async ({ services }, { images, options, current }) => {
   if (options.dryRun) return {}
   // Services with the same build have several names for one image.
@@ -150,7 +154,7 @@ async function listNeverPulled(
   return names
 }
 
-/** Whether the service's image is only on the engine that builds. It gets a digest when the swarm has it. */
+/** Whether the service's image exists only on the engine that built it. Such an image has no digest in the spec yet. */
 function needsUpload(spec: ServiceSpec): boolean {
   return usesLocalImage(spec.Labels) && !getImage(spec).includes('@')
 }

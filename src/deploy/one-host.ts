@@ -15,7 +15,7 @@ import { listDeployedDataMounts, withLocalDataLabels } from '../compose/stack/lo
 import type { ServiceNote } from '../compose/service-note.js'
 import { findExplicitName, translatedLabels } from '../model/stacks/container-names.js'
 
-/** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
+/** The services with their new constraints, and the notes and warnings to show to the user. */
 interface Placed {
   readonly services: readonly ServiceSpec[]
   readonly notes: readonly ServiceNote[]
@@ -132,9 +132,9 @@ function mayHaveData(spec: ServiceSpec, before: ServiceSpec): boolean {
 }
 
 /**
- * For services with data, replaces the `node.id` constraint with a `DataNode`. The data's record then keeps them on
- * that node, and unlike a constraint it lets a restore move them.
- * @param shared the paths that are not on a local disk, so that the swarm keeps no record of them.
+ * For pinned services with local data, removes the `node.id` constraint, and records instead that their data is on that
+ * node. The scheduler keeps a service with its data. Unlike a constraint, this lets a restore move the service.
+ * @param shared the paths on shared storage, such as NFS. They do not count as local data.
  */
 export function convertPinsToDataNodes(
   services: readonly ServiceSpec[],

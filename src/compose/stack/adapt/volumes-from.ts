@@ -11,6 +11,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     ),
   )
   const volumes: Record<string, VolumeModel> = { ...model.volumes }
+  /** Gives an anonymous volume a name, and declares it in `volumes`, if another service inherits it. */
   const nameIfShared = (key: string, mount: MountModel): MountModel => {
     if (!sourceServices.has(key) || mount.type !== 'volume' || mount.source !== undefined) return mount
     const source = `${key}${mount.target.replace(/[^\w.-]/g, '_')}`
@@ -31,6 +32,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
       return mounts.map((mount) => (access === 'ro' ? { ...mount, read_only: true } : mount))
     })
     const all = [...inherited, ...own.map((mount) => nameIfShared(key, mount))]
+    // If several mounts have the same target, the last one wins, so the service's own mounts override inherited ones.
     return [...new Map(all.map((mount) => [mount.target, mount])).values()]
   }
   const adapted = mapServices(model, (service, key) => {

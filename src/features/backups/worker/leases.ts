@@ -13,11 +13,12 @@ import type { Alarm, NamedAlarms, Watchdog } from './alarms.js'
 import { listContainerIds, listDataUsers, usesData } from './data-users.js'
 
 /**
- * Deadlines as fractions of a lease's `delayMs`, counted from the last renewal. skepd stops the tasks at `stop`, and
- * the watchdog kills them at `kill`. The leader waits for the whole delay. If neither skepd nor the watchdog remembers
- * the last renewal, its age is assumed to be `unknown`, which leaves time for another one.
+ * Deadlines as fractions of a lease's `delayMs`, counted from the last renewal. The leader waits for the whole delay.
+ * - `stop`: skepd stops the tasks.
+ * - `kill`: the watchdog kills them.
+ * - `assumedAge`: the age of a lease whose last renewal neither skepd nor the watchdog remembers. It leaves time to renew.
  */
-const fractions = { unknown: 1 / 4, stop: 1 / 2, kill: 3 / 4 } as const
+const fractions = { assumedAge: 1 / 4, stop: 1 / 2, kill: 3 / 4 } as const
 const renewEveryMs = 5000
 const renewBackoff = { firstMs: 250, maxMs: 2000 }
 const renewal = 'renewal'
@@ -25,7 +26,7 @@ const leasesShape = new Shape(LeasesSchema)
 const expiredText = 'its node had lost the leader for half the time of skep.failover'
 
 interface ActiveLease extends Lease {
-  /** Monotonic time. */
+  /** When the last renewal was requested, in monotonic time. */
   readonly sinceMs: number
   /**
    * False for a lease that an earlier skepd process has left. Running tasks may then continue, but no new task starts.
@@ -33,7 +34,11 @@ interface ActiveLease extends Lease {
   readonly isRenewed: boolean
 }
 
-/** The node's half of `skep.failover`: a task uses such data only while the leader renews its lease. */
+/**
+ * The node's side of failover. If a service has the label `skep.failover`, the leader may restore its data on another
+ * node when this one is lost. To prevent two writers, a task may use that data only while the leader renews a lease on
+ * it. In case skepd hangs, a separate watchdog process has an alarm for each lease, at which it kills the containers.
+ */
 export class Leases {
   readonly #context: WorkerContext
   readonly #watchdog: Watchdog
@@ -43,7 +48,7 @@ export class Leases {
   readonly #change = new Condition()
   #active: readonly ActiveLease[]
   /** The leases that are saved on disk and known to the watchdog. The leader relies only on these. */
-  #secured: readonly Lease[]
+  #confirmed: readonly Lease[]
   /** The keys of ended leases whose alarms the watchdog may still have. */
   readonly #toDisarm = new Set<string>()
   #resumed: Promise<void> | undefined
@@ -55,10 +60,10 @@ export class Leases {
     this.#path = join(swarmDirectory, 'leases.json')
     this.#queue = new WorkQueue(env, () => this.#handleDue(), renewBackoff)
     stopping.addEventListener('abort', () => this.#queue.stop())
-    this.#secured = leasesShape.parse(env.files.read(this.#path) ?? '') ?? []
-    this.#active = this.#secured.map((lease) => ({
+    this.#confirmed = leasesShape.parse(env.files.read(this.#path) ?? '') ?? []
+    this.#active = this.#confirmed.map((lease) => ({
       ...lease,
-      sinceMs: env.monotonicMs() - fractions.unknown * lease.delayMs,
+      sinceMs: env.monotonicMs() - fractions.assumedAge * lease.delayMs,
       isRenewed: false,
     }))
   }
@@ -66,7 +71,7 @@ export class Leases {
   /** Continues the leases of an earlier process, with the deadlines that the watchdog has kept. */
   start(): void {
     if (this.#active.length === 0) return
-    this.#resumed = this.#tell({}).then(async (alarms) => {
+    this.#resumed = this.#updateAlarms({}).then(async (alarms) => {
       const resume = (lease: ActiveLease) => {
         const alarm = ownValue(alarms, lease.key)
         return alarm ? { ...lease, sinceMs: alarm.atMs - fractions.kill * lease.delayMs } : lease
@@ -87,7 +92,7 @@ export class Leases {
     if (listNeededLeases().length === 0) return
     if (!mayStart()) this.renewSoon()
     await this.#change.until(mayStart, signal)
-    if (!signal.aborted) await this.#tell(this.#buildAlarms(listNeededLeases()))
+    if (!signal.aborted) await this.#updateAlarms(this.#buildAlarms(listNeededLeases()))
   }
 
   #isValid({ isRenewed, sinceMs, delayMs }: ActiveLease): boolean {
@@ -112,12 +117,12 @@ export class Leases {
     const { env, managers } = this.#context
     await this.#resumed
     const sinceMs = env.monotonicMs()
-    const reported = this.#secured
+    const reported = this.#confirmed
     const granted = await managers.call(renewLeasesCall, reported, { signal })
     const isWatched = await this.#activate(granted.map((lease) => ({ ...lease, sinceMs, isRenewed: true })))
     const isSaved = isDeepStrictEqual(granted, reported) || (await this.#save(granted))
-    this.#secured = isWatched && isSaved ? granted : []
-    if (!isDeepStrictEqual(this.#secured, reported)) this.renewSoon()
+    this.#confirmed = isWatched && isSaved ? granted : []
+    if (!isDeepStrictEqual(this.#confirmed, reported)) this.renewSoon()
     else if (granted.length > 0 || !isWatched) this.#queue.addAfter(renewal, renewEveryMs)
   }
 
@@ -126,7 +131,7 @@ export class Leases {
     const { env, tasks } = this.#context
     const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
     // The data may have failed over to another node, and the assignments that say so may not have arrived yet.
-    const expiredKeys = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
+    const expiredKeys = ended.filter((lease) => !this.#isValid(lease)).map(({ key }) => key)
     for (const user of listDataUsers(tasks(), expiredKeys))
       if (user.status.state < TaskState.Running) user.stop(expiredText)
     for (const { key } of this.#active) this.#queue.forget(key)
@@ -136,7 +141,7 @@ export class Leases {
     this.#change.notify()
     for (const { key } of ended) this.#toDisarm.add(key)
     const removals = Object.fromEntries(Array.from(this.#toDisarm, (key) => [key, null]))
-    if ((await this.#tell({ ...removals, ...this.#buildAlarms(leases) })) === undefined) return false
+    if ((await this.#updateAlarms({ ...removals, ...this.#buildAlarms(leases) })) === undefined) return false
     this.#toDisarm.clear()
     return true
   }
@@ -151,7 +156,7 @@ export class Leases {
   }
 
   /** Updates the watchdog's alarms. A failure stops no task: the next renewal reports it, which disables the failover. */
-  #tell(changes: NamedAlarms): Promise<NamedAlarms | undefined> {
+  #updateAlarms(changes: NamedAlarms): Promise<NamedAlarms | undefined> {
     return this.#watchdog(changes).catch((err: unknown) => {
       this.#context.env.log.error({ err }, 'could not reach the watchdog, so no data here can fail over')
       return undefined

@@ -26,8 +26,10 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
     /** IDs of the volumes that may need a CSI call. */
     const queue = newQueue()
     /**
-     * Timers that hold up calls. The key is a volume that the old leader worked on, a removed node that may still write,
-     * or a failed step. Each step has its own backoff, so that a failing node does not hold up the calls for other nodes.
+     * Timers that delay CSI calls. There are three kinds of key:
+     * - a volume ID, while a call of the previous leader may be in flight;
+     * - the ID of a removed node, while its containers may still write;
+     * - the `delayKey` of a failed step. Each step has its own backoff, so a failing node does not delay the others.
      */
     const delays = newQueue()
 
@@ -87,8 +89,9 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
     }
 
     for (const volume of store.view.volumes.list()) {
-      if (queue.errors.tryKey(volume.id, () => planSteps(volume).length) !== 0)
-        delays.addAfter(volume.id, takeOverMs)
+      // If the volume has pending steps, or planning them fails, the previous leader may have a call in flight.
+      const stepCount = queue.errors.tryKey(volume.id, () => planSteps(volume).length)
+      if (stepCount !== 0) delays.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
         if (store.view.nodes.get(nodeId) === undefined) delays.addAfter(nodeId, removalMs)
@@ -102,6 +105,7 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
       },
       tick() {
         const { volumes } = store.view
+        // A delay has expired, which may unblock any volume.
         if (delays.take().length > 0) queue.addAll(volumes.list())
         for (const volume of queue.take().flatMap((id) => volumes.get(id) ?? [])) {
           const step = queue.errors.tryKey(volume.id, () => nextStep(volume))

@@ -17,7 +17,7 @@ export const checkEveryMs = 10_000
 export const postBackoff = { firstMs: 5000, maxMs: 300_000 }
 
 const timeoutMs = 10_000
-/** Chats cut or refuse long messages. */
+/** Chat services truncate or reject long messages. */
 const maxLines = 20
 /** Neutralizes `<!channel>`, `@all` and links, which a worker or a deployer could inject into a chat message. */
 const escapes: Readonly<Record<string, string>> = {
@@ -33,8 +33,9 @@ export interface Notification {
   readonly id: string
   /** A sentence for the start of the text. */
   readonly remark?: string
+  /** The new problems. */
   readonly begun: readonly Problem[]
-  /** The problems that were posted `remindAfterMs` ago. */
+  /** Reminders: the problems that were posted `remindAfterMs` ago and still exist. */
   readonly lasting?: readonly Problem[]
   readonly ended: readonly Pick<Problem, 'text'>[]
 }
@@ -88,11 +89,12 @@ export async function send(env: Env, web: Web, request: WebRequest): Promise<str
   return origin
 }
 
-/** Drops a command that the escaping would change, because it would then name another path. */
+/** Drops a remedy's command if `escapeForChat` would change it, because it could then act on the wrong path. */
 function withIntactCommand({ text, command }: Remedy): Remedy {
   return command?.every((word) => escapeForChat(word) === word) === true ? { text, command } : { text }
 }
 
+/** Returns a copy of the problem in which every string, at any depth, is printable. */
 function sanitizeProblem(problem: Problem): unknown {
   return JSON.parse(
     JSON.stringify({ ...problem, remedies: problem.remedies.map(withIntactCommand) }),

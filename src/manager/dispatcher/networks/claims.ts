@@ -22,6 +22,7 @@ export class Claims {
   readonly #view: View
   /** Node IDs, by the address or key that they claim. */
   readonly #claimants = new Map<string, Set<string>>()
+  /** The claimed address and key, by node ID. */
   readonly #claims = new Map<string, readonly string[]>()
 
   constructor(view: View) {
@@ -37,7 +38,7 @@ export class Claims {
     const before = this.#claims.get(nodeId) ?? []
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
     let after = row === undefined || row.simulated === true ? [] : listClaims(row)
-    // While all nodes send through the tunnel, only the key identifies a node. So they may share the address of a NAT.
+    // While all traffic uses WireGuard, the key alone identifies a node, so several nodes may share an address behind NAT.
     const phase = getEncryptionPhase(getCluster(this.#view))
     if (phase === 'on' || phase === 'preparing-off') after = after.filter((claim) => claim !== row?.addr)
     for (const claim of before) deleteFrom(this.#claimants, claim, nodeId)
@@ -75,10 +76,13 @@ export function listClaims({ addr, publicKey }: Pick<DataPathNode, 'addr' | 'pub
 
 /** Whether node `a` wins over node `b` when both claim the same address or public key. */
 function precedes(a: Node, b: Node, claim: string): boolean {
+  // The criteria in order of importance. The lower value wins.
   const ranks = [
     // A node that is down loses to any other, so that a reinstalled host can rejoin as a new node with its old address.
     (node: Node) => (node.status.state === 'down' ? 1 : 0),
+    // Prefer the node that really connects to the managers from this address.
     (node: Node) => (getObservedAddress(node) === claim ? 0 : 1),
+    // Prefer the earlier claim.
     (node: Node) => node.claimedSince?.[claim] ?? 0,
   ]
   for (const rank of ranks) if (rank(a) !== rank(b)) return rank(a) < rank(b)

@@ -48,7 +48,7 @@ export class DiskMonitor {
   #refill: Promise<void> | undefined
   #isCleaning = false
   /** When the last complete cleaning ran, and its inputs. */
-  #cleaned: { readonly atMs: number; readonly facts: unknown } | undefined
+  #cleaned: { readonly atMs: number; readonly inputs: unknown } | undefined
 
   constructor(env: Env, host: DiskMonitorHost) {
     this.#env = env
@@ -68,7 +68,7 @@ export class DiskMonitor {
     return this.#pressure
   }
 
-  /** Pulls images that a later cleaning may remove. */
+  /** Pull images through this object, so that a later cleaning may remove them. */
   get images(): Pick<EngineDisk, 'pullImage'> | undefined {
     return this.#host.engine
   }
@@ -106,7 +106,7 @@ export class DiskMonitor {
     if (this.#host.engine?.isPulling === true && this.#pressure === undefined) return
     const inputs = [this.#host.engine?.pulls, this.#pressure, above]
     const isFresh = this.#env.monotonicMs() - (this.#cleaned?.atMs ?? -Infinity) < cleanAgainMs
-    if (isFresh && isDeepStrictEqual(inputs, this.#cleaned?.facts)) return
+    if (isFresh && isDeepStrictEqual(inputs, this.#cleaned?.inputs)) return
     void this.#clean(cleaner, above * cleanedFraction, inputs)
   }
 
@@ -141,7 +141,7 @@ export class DiskMonitor {
     } finally {
       this.#isCleaning = false
     }
-    this.#cleaned = { atMs: this.#env.monotonicMs(), facts: inputs }
+    this.#cleaned = { atMs: this.#env.monotonicMs(), inputs }
     this.check()
   }
 
@@ -168,7 +168,8 @@ export class DiskMonitor {
 
   #refillBallast(): void {
     const { refillBallast, dataRoot } = this.#host.own
-    // Refill only well above the threshold for a full disk, or the ballast itself would fill the disk.
+    // The ballast reserves disk space for emergencies. Refill it only while a third of the free space would be enough,
+    // or the ballast itself would fill the disk.
     const hasFreeSpace = () =>
       !this.#stopped.signal.aborted &&
       this.#measure(dataRoot).some(
