@@ -51,14 +51,14 @@ const small = { requestBytes: kilobytes, replyBytes: kilobytes }
 
 /** Calls from managers to nodes about local images (see `NodeImages`). All are safe to retry. */
 export const imageCalls = {
-  /** Starts a transfer, or waits for the one that runs. */
+  /** Starts a transfer, or waits for the one that is already running. */
   transfer: defineNodeCall({
     name: 'transfer-image',
     request: TransferRequestSchema,
     reply: TransferStateSchema,
     limits: { ...small, timeoutMs: 20_000, perPeer: 32 },
   }),
-  /** Stores an image that has Skep's tag in the engine, or waits for the store that runs. */
+  /** Stores an image that has Skep's tag in the engine, or waits if the node is already storing it. */
   store: defineNodeCall({
     name: 'store-image',
     request: Type.Object({ image: Digest }),

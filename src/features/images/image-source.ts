@@ -5,8 +5,9 @@ export type EngineImage = Omit<FoundImage, 'nodeId'>
 
 export interface FindOptions {
   /**
-   * `plan` only looks. `adopt` lets tasks start from the image, but stores nothing. The others make this node a storage
-   * node. `stage` keeps the image for an hour, so that a deployment can follow.
+   * Why the caller needs the image. `plan` only looks it up. `adopt` lets tasks start from the image, but stores
+   * nothing. The others make this node a storage node. `stage` keeps the image for an hour, so that a deployment can
+   * follow.
    */
   readonly use: 'plan' | 'adopt' | 'stage' | 'deploy'
   /** Called with the size of each chunk that is stored. */
@@ -18,7 +19,7 @@ export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
   readonly verify: (image: EngineImage) => void
 }
 
-/** The images of a manager's own node. The part on the worker provides them to the manager and the routes. */
+/** Gives the manager and the API routes access to the images on their own node. `NodeImages` implements it. */
 export abstract class ImageSource {
   /**
    * Looks up an image of the engine by tag or ID.

@@ -36,12 +36,12 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
     return reply
   })
 
-  // The only way in which a deployer's image gets into the swarm.
+  // A deployer can get an image into the swarm only through this route.
   serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
     const { control } = await access.manager()
     access.attempt = { action: `upload image ${stack}`, stack }
     await access.check(() => access.restriction?.mustDeploy(stack))
-    // Read what is left before the response, because a client that still sends would get EPIPE.
+    // Read the rest of the upload before responding, because a client that is still sending would get EPIPE.
     const digest = await getImageSource(backend.swarm)
       .receive(body.iterator({ destroyOnReturn: false }), access.restriction !== undefined)
       .finally(() => body.resume())

@@ -8,7 +8,7 @@ interface TimedTask {
   onHealthy(): void
 }
 
-/** Times the monitor period of a task. */
+/** Reports a task as healthy once it has run for its whole monitor period (`update_config.monitor`). */
 export class HealthTimer {
   readonly #env: Env
   readonly #task: TimedTask

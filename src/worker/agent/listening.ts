@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import type { PortFault, PortWait } from '../../model/objects.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 
-/** Each report is a write of the managers, so a container that keeps changing its sockets gets only this many. */
+/** Each report causes a Raft write, so a container that keeps changing its sockets gets only this many. */
 const maxFaultReports = 10
 
 /** Watches a running container until it accepts connections. */

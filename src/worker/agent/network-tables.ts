@@ -109,7 +109,8 @@ export class NetworkTablesCache {
     }
     this.#revision = message.revision
     this.#tables = changedTables(this.#tables, message)
-    // An update does not wait for the retry of a failure: it may fix it, and other nodes wait for this node.
+    // Apply the update now, even during the backoff after a failure. It may fix the failure, and other nodes are
+    // waiting for it.
     this.#queue.add(key)
     this.#saving ??= this.#saveAll()
     return true

@@ -15,7 +15,10 @@ import type { TaskGate, TaskManager } from './task-manager.js'
 /** Creates a feature's part, each time the node starts as a member of a swarm. */
 export type NewWorkerPart = (context: WorkerContext) => WorkerPart
 
-/** What a feature adds to every node. The agent uses `images`, `clusterVolumes`, `proxies` and `gate` of one feature only. */
+/**
+ * What a feature adds to every node. Only one feature may provide each of `images`, `clusterVolumes`, `proxies` and
+ * `gate`.
+ */
 export interface WorkerPart {
   /** The handlers of calls from managers. */
   calls(volumes: NodeVolumes): readonly Handler[]
@@ -83,7 +86,7 @@ export interface ProxyRoutes {
   setSites(sites: Sites | undefined): void
   setSilent(nodeIds: ReadonlySet<string>): void
   /**
-   * Takes the tables that the kernel has.
+   * Receives the network tables after they have been applied to the kernel.
    * @param onLoaded called when no proxy uses older ones. Not called if that takes longer than a drain would wait.
    */
   setTables(tables: NetworkTables, onLoaded: () => void): void

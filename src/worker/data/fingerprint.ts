@@ -16,7 +16,7 @@ const parallelCalls = 16
 
 /** Process IDs, and the index that SQLite rebuilds from its write-ahead log. */
 const runtimeFile = /(\.pid|-shm)$/
-/** A program creates these when it only opens its data. They count once they have content. */
+/** A database creates these when it only opens its data. They count once they have content. */
 const placeholderFile = /(-wal|-journal|\.lock)$/
 
 /**
@@ -98,7 +98,7 @@ class TreeHash {
       const content = createHash('sha256').update(await read())
       this.#add(location, `content ${content.digest('hex')}`)
     } else {
-      // The change time is missing here, because `chown` and `chmod` set it too.
+      // Leave out the change time (ctime), because `chown` and `chmod` set it too.
       this.#add(location, `file ${size} ${mtimeNs} ${ino}`)
     }
   }
@@ -114,8 +114,8 @@ function isDataFile(name: string, { size }: BigIntStats): boolean {
 }
 
 /**
- * Gives `work` a name for the entry at `path` that no rename can redirect. Opening a FIFO or a device may block or have
- * effects, so this checks the type first.
+ * Opens the entry at `path`, and calls `work` with its path in `/proc`, which no rename can redirect. Opening a FIFO or
+ * a device may block or have effects, so this checks the type first.
  * @throws if the entry has another type by now.
  */
 async function withDescriptor<T>(
@@ -133,7 +133,10 @@ async function withDescriptor<T>(
   }
 }
 
-/** Reads no more than a small file can have, because it may have grown. Fails if another process has a lease on it. */
+/**
+ * Reads a small file up to the size limit, because it may have grown since it was listed. Fails if another process has
+ * a lease on it.
+ */
 async function readStart(file: string): Promise<Buffer> {
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK)
   try {

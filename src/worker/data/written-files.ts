@@ -1,4 +1,4 @@
-// Tells the files that a container has written from those that the engine has copied out of the image.
+// Distinguishes the files that a container has written from those that the engine has copied out of the image.
 import type { Stats } from 'node:fs'
 import { lstat, opendir } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -116,7 +116,7 @@ const failedOpenMs = 60_000
  */
 const drainedCleanupMs = 200
 
-/** The parts that all networks share. Their plans have the same inputs. */
+/** The namespaces that all networks share: the gateway's and the host's. Their plans have the same inputs. */
 const sharedParts = [gatewayNetworkId, hostPart]
 
 const getMeshPlan = memoize(planMesh)
@@ -148,7 +148,7 @@ export class KernelDataPath implements DataPath {
   #routedSubnets: readonly string[] = []
   #onHostRead: () => void = () => undefined
   #hostIpv6 = false
-  /** Undefined if the next plan of the host must read them. */
+  /** The user's rules in DOCKER-USER. Undefined if they must be read again for the host's next plan. */
   #userRules: UserRules | undefined
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
@@ -346,8 +346,8 @@ export class KernelDataPath implements DataPath {
     const isNewPhase = before?.encryption !== tables.encryption
     if (getAddr(before) === getAddr(tables) && !isNewPhase) this.#tables = tables
     else await this.#readHost(tables)
-    // The tunnel and its rules come before the VXLAN devices that use them. The devices must follow even after a
-    // failure, because a retry finds the tables unchanged.
+    // Set up the tunnel and its rules before the VXLAN devices that use them. Update the devices even if that fails,
+    // because a retry would see no change in the tables and skip them.
     if (isNewPhase && hasTunnels(tables.encryption))
       await this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
     if (isNewPhase) await this.#updateContainerMtus()
@@ -400,8 +400,8 @@ export class KernelDataPath implements DataPath {
         network.ingress ? listMeshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
       const name = getNamespaceName(network.ingress ? gatewayNetworkId : id)
       await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(listAddresses)))
-      // Reset only the connections to proxies. A browser would hang on its one connection, while others may survive a
-      // short fault.
+      // Reset only the connections to proxies. A browser would hang on its one connection, while connections to other
+      // containers may survive a short fault.
       const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)
       if (proxies.length > 0)
         await resetConnections(this.#kernel, name, isOneOf(proxies.flatMap(listAddresses)))
@@ -465,7 +465,7 @@ export class KernelDataPath implements DataPath {
     throw wrongState(problem)
   }
 
-  /** Frees the addresses and host ports that a new container may get from those that had them. */
+  /** Cleans up after the containers that previously had a new endpoint's addresses or host ports. */
   async #vacate(endpoint: LocalEndpoint): Promise<void> {
     // The engine chooses these addresses, so it has already disconnected the other container.
     for (const other of this.endpoints()) if (shareGatewayAddress(endpoint, other)) await this.#discard(other)
@@ -473,13 +473,17 @@ export class KernelDataPath implements DataPath {
     for (const stale of this.#staleConnections(endpoint)) stale.handOut(endpoint.addresses)
   }
 
-  /** Removes the endpoints of containers that ended while skepd was away. The engine stops reporting that after a while. */
+  /**
+   * Removes the endpoints of containers that ended while skepd was down. The engine retries its notification only for a
+   * while.
+   */
   async #discardEnded(): Promise<void> {
     if (this.#tables === undefined) return
     this.#inherited = this.#inherited.filter(({ id }) => this.#endpoints.has(id))
     const suspects = this.#inherited.filter(({ sandbox }) => namespaceAt(sandbox) === undefined)
     if (suspects.length === 0) return
-    // A sandbox can outlive its name. The proof is an interface that is gone, or that the engine has moved back to the host.
+    // A missing namespace file does not prove that the container has ended. Discard an endpoint only if its interface
+    // is gone, or the engine has moved it back to the host.
     const returned = new Set((await this.#kernel.list(undefined)).links.map(({ name }) => name))
     for (const endpoint of suspects)
       if (this.isLost(endpoint) || returned.has(vethNames(endpoint.id, false).inner))
@@ -495,12 +499,12 @@ export class KernelDataPath implements DataPath {
     return ids.map((id) => this.#parts.staleConnections(id))
   }
 
-  /** Returns the reason why a container could get packets that are meant for the last one with its address. */
+  /** Returns the reason why a container could receive packets that are meant for the previous owner of its address. */
   #addressProblem(endpoint: LocalEndpoint): string | undefined {
     const { id, taskId, addresses } = endpoint
     if (this.#staleConnections(endpoint).some((stale) => addresses.some((address) => stale.isDirty(address))))
       return `cannot delete the old connections of ${addresses[0]}: run 'skep doctor --network' on this node for the reason`
-    // Without tables, the rules of the earlier skepd stay.
+    // Until the managers send the network state, the rules of the previous skepd process stay in the kernel.
     const kept = this.#tables === undefined ? this.#inherited : []
     const former = kept.find((other) => other.id !== id && shareGatewayAddress(endpoint, other))
     if (former === undefined || (taskId !== undefined && former.taskId === taskId)) return undefined
@@ -768,7 +772,10 @@ export class KernelDataPath implements DataPath {
     return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
   }
 
-  /** Returns the same object until something changes, so that the two shared parts compute their basis only once. */
+  /**
+   * Returns the same object until something changes, so that the plans of the host and the gateway share cached
+   * results.
+   */
   #meshInput(): MeshInput | undefined {
     const { gateway } = this
     if (gateway === undefined || this.#isUnused) return undefined
@@ -808,7 +815,8 @@ export class KernelDataPath implements DataPath {
   )
 
   async #planHost(): Promise<DesiredNamespace | undefined> {
-    // Nothing watches the rules of an unused host. If iptables fails, the repair of the host's rules reports that.
+    // While this node uses no network, nothing watches DOCKER-USER, so do not cache its rules. If iptables fails, the
+    // repair of the host's rules reports that.
     if (this.#isUnused) this.#userRules = undefined
     else this.#userRules ??= await new Iptables(this.#kernel).readUserRules().catch(() => undefined)
     const tables = this.#tables
@@ -823,7 +831,8 @@ export class KernelDataPath implements DataPath {
       isInUse: !this.#isUnused,
     })
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
-    // A port may open at more addresses only after its balancer has dropped the tasks that forbid them.
+    // If a port moves to other host addresses, update its load balancer first. Otherwise a task that was published only
+    // on the old addresses could get connections from the new ones.
     if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], listPortsToReserve(input)))
       await this.#parts.apply([gatewayNetworkId])
     const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)

@@ -84,7 +84,7 @@ export interface DataPath {
   /** Undoes `announce` for a task that has ended. This takes effect with the next DNS update. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
-  /** Whether another program has deleted the endpoint's interface. Only a new container gets a new one. */
+  /** Whether another process has deleted the endpoint's interface. Only a new container gets a new one. */
   isLost(endpoint: LocalEndpoint): boolean
   /** Whether any task of a site gets new requests from the proxies. */
   servesSite(serviceId: string | undefined): boolean

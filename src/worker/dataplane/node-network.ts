@@ -99,7 +99,7 @@ export class NodeNetwork {
     return this.#tables?.port
   }
 
-  /** Returns the programs and containers of this host that have one of the ports. @throws if `ss` fails. */
+  /** Returns the processes and containers of this host that have one of the ports. @throws if `ss` fails. */
   async findTakenPorts(wanted: readonly WantedPort[]): Promise<readonly TakenPort[]> {
     // skepd itself holds the ports of containers in overlay networks.
     const containerPorts = (this.dataPath?.endpoints() ?? [])
@@ -122,7 +122,7 @@ export class NodeNetwork {
     // would appear to be down.
     this.#probes.update(ingressTable(tables) && tables)
     await Promise.all([this.dataPath?.setTables(tables), this.#responder?.respondAs(tables)]).finally(() => {
-      // A failure ends the wait too, because the node reports it as a problem.
+      // Release the callers of `untilRouted` after a failure too, because the node reports the failure as a problem.
       this.#routed = ingressTable(tables)?.endpoints
       this.#applied.notify()
     })

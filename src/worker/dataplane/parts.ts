@@ -43,7 +43,7 @@ export class Parts {
   readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
   /**
-   * IDs of the namespaces that another program may have changed. Their next update reads the actual state from the
+   * IDs of the namespaces that another process may have changed. Their next update reads the actual state from the
    * kernel instead of trusting the cached state.
    */
   readonly #doubted = new Set<string>()
@@ -94,7 +94,7 @@ export class Parts {
 
   /**
    * Rereads the given network namespaces from the kernel, and restores their desired state.
-   * @returns the changes that other programs had made.
+   * @returns the changes that other processes had made.
    */
   repair(ids: readonly string[]): Promise<readonly Drift[]> {
     for (const id of ids) this.#doubted.add(id)

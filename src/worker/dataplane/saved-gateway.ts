@@ -31,7 +31,7 @@ export class SavedGateway {
     this.#path = path
     this.#removeNamespace = removeNamespace
     const settings = readSavedState(env, path, settingsShape, () => systemFiles.read(path))
-    // Settings without a usable subnet count as none, so the engine's take their place.
+    // Ignore saved settings that have no usable subnet. The engine's settings are then used instead.
     this.#current = settings && tryOr(undefined, () => parseGateway(settings), RangeError)
   }
 
@@ -57,7 +57,7 @@ export class SavedGateway {
         return { gateway: old, isNew: !wasOpen }
       const gateway = parseGateway(settings)
       await replaceFile(systemFiles, this.#path, JSON.stringify(settings), 0o600)
-      // A plan cannot change the host's end of the link.
+      // Remove the old namespace first, because applying a plan cannot change the host's end of the link.
       this.#current = undefined
       if (old !== undefined) await this.#removeNamespace()
       this.#current = gateway

@@ -13,7 +13,7 @@ export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
 /** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */
 const measureMs = 12_000
-/** How long `findConditions` reuses the measurements that cost a program or a call to the engine. */
+/** How long `findConditions` reuses the measurements that run a command or call the engine. */
 const reuseMs = 60_000
 
 /** Runs all health checks on this node, for `skep doctor`, and the cheap ones for the status. */

@@ -55,11 +55,11 @@ export interface EngineState {
 }
 
 export interface NetworkState {
-  /** The packages to install, because required programs are missing. */
+  /** The packages to install, because required commands are missing. */
   readonly missingPackages: readonly string[]
   /** The reason why overlay networks do not work on this node. Absent if they work. */
   readonly problem?: string
-  /** True if `problem` only says that a slow engine has not finished its first trial. */
+  /** True if `problem` only says that a slow engine has not tried Skep's network driver yet. */
   readonly isUntried: boolean
   /** One line for each failure to set up networking on this host. */
   readonly failures: readonly string[]

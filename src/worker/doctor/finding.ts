@@ -7,7 +7,7 @@ export interface Finding extends Omit<Verdict, 'affects'> {
 }
 
 export interface Verdict {
-  /** `skip`: the check could not try what it is about. */
+  /** `skip` means that the check could not be carried out. */
   readonly result: 'ok' | 'skip' | 'warn' | 'fail'
   /** What the check found, as one sentence or figure. It names the thing that was checked. */
   readonly measured: string

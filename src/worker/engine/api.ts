@@ -56,7 +56,7 @@ export class EngineApi extends DockerClient {
   async inspectContainer(ref: string, signal?: AbortSignal): Promise<ContainerInspect> {
     const ask = () =>
       this.read(containerShape, 'GET', `/containers/${encodeURIComponent(ref)}/json`, { signal })
-    // Podman reads the process's files in /proc, and answers 500 if the process ends at that moment.
+    // Podman reads the process's files in /proc, and responds with 500 if the process ends at that moment.
     return (await tolerating(this.engine.kind === 'podman' ? [500] : [], ask())) ?? ask()
   }
 

@@ -5,7 +5,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { EngineApi } from './api.js'
 import type { HostEngine } from './interface.js'
 
-/** The events that change which containers exist, how they are called, and whether they run. */
+/** The events that change which containers exist, their names, and whether they run. */
 const listChanges = ['create', 'rename', 'start', 'die', 'stop', 'destroy']
 /**
  * After this many events without a call of `list`, the cache drops its snapshot and closes the stream. That is far
@@ -25,7 +25,8 @@ interface Snapshot {
  * the containers for which the engine has sent an event.
  *
  * dockerd sends `start` after its list shows the container as running, but may send `die` before its list shows the
- * exit. So a caller can trust that a container does not run, and must call `reload` before it acts on one that does.
+ * exit. So a container that is listed as stopped really is. One that is listed as running may have exited, so call
+ * `reload` before acting on it.
  */
 export class ContainerCache {
   readonly #env: Env

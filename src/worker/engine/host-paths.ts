@@ -23,9 +23,9 @@ function sharedLstat(path: string): Promise<Stats> {
 }
 
 interface FollowedPath {
-  /** Has no links. */
+  /** The resolved path, without symbolic links. */
   readonly path: string
-  /** The links on the way. */
+  /** The symbolic links that were followed. */
   readonly links: readonly string[]
 }
 
@@ -84,7 +84,9 @@ export async function followPath(source: string): Promise<FollowedPath> {
   return { path, links }
 }
 
-/** Opens `path`, and gives `work` a name for it that no rename can redirect. @throws if a link leads there. */
+/**
+ * Opens `path`, and calls `work` with its path in `/proc`, which no rename can redirect. @throws if a link leads there.
+ */
 export async function withExactFile(path: string, work: (file: string) => Promise<void>): Promise<void> {
   const handle = await open(path, O_PATH)
   try {

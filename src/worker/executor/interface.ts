@@ -35,7 +35,8 @@ export interface Executor {
   removeTaskContainer(containerId: string): Promise<void>
   /**
    * Stops and removes the task containers that this daemon created in earlier memberships.
-   * @param nodeId the node whose containers stay. Undefined after the node has left: then nothing of any task stays.
+   * @param nodeId the node whose containers stay. Undefined after the node has left, which removes the containers and
+   * files of all tasks.
    * @returns how many containers there were.
    * @throws {SwarmError} if the engine is down, or one of them may still run.
    */
@@ -84,7 +85,7 @@ export interface Dependencies {
   /** Returns where a cluster volume of the task is mounted on the host. */
   volumePath?(volumeId: string): string | undefined
   /**
-   * Has the leader copy an image from another node into the engine. Resolves with false if no node has it.
+   * Asks the leader to copy an image from another node into the engine. Resolves with false if no node has it.
    * @param key the cache key of a registry's image, which then has the tag `localImageTag(key, 'pinned')`, or the
    * digest of a built image.
    * @param onProgress gets the number of bytes so far, as text.
@@ -96,8 +97,8 @@ export interface Dependencies {
     onProgress?: (text: string) => void,
   ) => Promise<boolean>
   /**
-   * Set if the container will never start. `prepare` then creates no volume or directory, because data may arrive
-   * there.
+   * Set if the container will never start. `prepare` then creates no volume or directory, because a move or a restore
+   * may still put data there.
    */
   readonly isPreflight?: true
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
@@ -139,9 +140,9 @@ export interface ProxyLink {
   ): Promise<{ readonly status: number; readonly location?: string | undefined }>
   /** Returns the proxy's metrics in Prometheus' text format. @throws if it serves none. */
   metrics(signal: AbortSignal): Promise<string>
-  /** Returns the schemes, such as `http`, in which a task's port answers the proxy. */
+  /** Returns the schemes, such as `http`, in which a task's port responds to the proxy. */
   schemesAt(address: string, port: number): Promise<readonly string[]>
-  /** Asks the running proxy for its version, such as `3.7.1`. Undefined if there is no answer. */
+  /** Asks the running proxy for its version, such as `3.7.1`. Undefined if it does not respond. */
   version(containerId: string, signal: AbortSignal): Promise<string | undefined>
   close(): Promise<void>
 }
@@ -155,9 +156,9 @@ export interface Controller {
   /** Accepts a newer version of the task (desired state, labels). It never changes the container's configuration. */
   update(task: AssignedTask): Promise<void>
   /**
-   * Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process.
-   * The task's predecessor may still run, and stops only if this succeeds. So every check belongs here that does not
-   * need it gone. While the task lacks its cluster volumes (`awaitsVolumes`), this ends after the image.
+   * Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process. The
+   * task's predecessor may still run, and stops only if this succeeds. So do every check here that can run while the
+   * predecessor is running. While the task lacks its cluster volumes (`awaitsVolumes`), this ends after the image.
    * @param onProgress gets a message for the task's status now and then during a long pull.
    */
   prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void>
@@ -176,7 +177,8 @@ export interface Controller {
    * Until then, ports that open later become reachable too. If this method is not implemented, a running container is
    * assumed to be listening.
    * @param onFault gets the reason why the container is not ready, or undefined if there is none.
-   * @param isFirstStart whether the task has yet to be healthy. A site without a health check must then answer, too.
+   * @param isFirstStart whether the task has yet to be healthy. A site without a health check must then also respond to
+   * a request.
    */
   listening?(
     signal: AbortSignal,
@@ -193,10 +195,10 @@ export interface Controller {
   namesNoPort?(): boolean
   /**
    * True if the container is cut off from its overlay networks because it started before the node had set up overlay
-   * networking. If this method is absent, the answer is false.
+   * networking. If this method is absent, assume false.
    */
   isIsolated?(): boolean
-  /** True if another program has deleted an interface of the container, or a past problem kept it from getting one. */
+  /** True if another process has deleted an interface of the container, or a past problem kept it from getting one. */
   hasLostInterface?(): boolean
   /**
    * Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails.
@@ -204,8 +206,8 @@ export interface Controller {
    */
   wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void>
   /**
-   * Resolves once the container no longer waits for a client to start it: it runs, it is gone, or its engine or host
-   * has restarted, which has probably ended that client too.
+   * Waits while a client keeps the container stopped, as a backup tool does. Resolves when the container runs again or
+   * is removed. Also resolves after a restart of the engine or host, which has probably ended that client too.
    */
   waitWhileStopped?(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */

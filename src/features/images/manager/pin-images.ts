@@ -69,7 +69,7 @@ async function pinAll(
   const findOnce = memoize(async (reference: string) => {
     const image = await source.images.find(reference, { use })
     if (use !== 'adopt' || image === undefined || image.manifest !== undefined) return image
-    // The leader stores a new image in the background. A known image without a stored copy must be stored now.
+    // A new image is stored later, in the background. A known image without a stored copy must be stored now.
     const isNew = source.view.localImages.get(image.digest) === undefined
     return isNew ? image : source.images.find(reference, { use: 'deploy' })
   })

@@ -41,7 +41,7 @@ export function nodePlatform(architecture: string, OS: string): Platform {
   return { Architecture: architecture === 'arm' ? 'armv7l' : architecture, OS }
 }
 
-/** The engine's images, as transfers between nodes need them. Methods throw as those of `EngineApi` do. */
+/** Accesses the engine's images for transfers between nodes. Methods throw the errors of `EngineApi`. */
 export class EngineImages {
   readonly #env: Env
   readonly #api: EngineApi
@@ -112,7 +112,7 @@ export class EngineImages {
     return this.#transfer(`/images/${name}/push?${query({ tag, tlsVerify: 'false' })}`, login, signal)
   }
 
-  /** Podman ignores `tlsVerify` in Docker's call for a pull, so this uses Podman's own. */
+  /** On Podman, this uses the libpod API, because its Docker-compatible pull ignores `tlsVerify`. */
   pull({ name, login }: Repository, digest: string, signal: AbortSignal): Promise<void> {
     const path =
       this.#api.engine.kind === 'podman'
@@ -132,8 +132,8 @@ export class EngineImages {
   }
 
   /**
-   * The containerd store keeps the layers of an interrupted pull for hours, or until the next prune. This prune matches
-   * no image.
+   * The containerd store keeps the layers of an interrupted pull for hours, or until the next prune. So this runs a
+   * prune whose filter matches no image.
    */
   async dropInterruptedPulls(): Promise<void> {
     if (await this.usesConfigDigestsAsIds()) return

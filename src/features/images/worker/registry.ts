@@ -52,7 +52,7 @@ interface Grant {
   wasReached: boolean
 }
 
-/** The limit for connections that have shown no password. A new one replaces the oldest. */
+/** The limit for connections that have not authenticated yet. A new one replaces the oldest. */
 const maxUnauthenticated = 256
 const route = new RegExp(`^/v2/${repository}/(blobs/uploads|blobs|manifests)/([\\w:.-]*)$`)
 
@@ -104,7 +104,10 @@ export class LoopbackRegistry {
     }
   }
 
-  /** Prefers the last port. Engines remember by host and port which layers a registry has, and compress others again. */
+  /**
+   * Listens on the same port as last time, if possible. Engines remember by host and port which layers a registry has.
+   * With a new port, they would compress all layers again.
+   */
   async #listen(): Promise<Server> {
     const { files } = this.#env
     const server = createServer({ requestTimeout: 0 }, (request, response) => this.#admit(request, response))

@@ -4,21 +4,21 @@ import { errorText } from '../../../model/errors.js'
 import { tryOr } from '../../../env/expected-errors.js'
 import { runProcess } from '../../../env/posix-spawn.js'
 
-/** Runs external programs, such as `nft`. Tests substitute a fake. */
+/** Runs external commands, such as `nft`. Tests substitute a fake. */
 export interface CommandRunner {
   /**
-   * Runs a program until it exits, and returns its stdout.
-   * @throws {CommandError} when the program is missing, fails, or is killed.
+   * Runs a command until it exits, and returns its stdout.
+   * @throws {CommandError} when the command is missing, fails, or is killed.
    */
   run(command: string, args: readonly string[], input?: string): Promise<string>
 }
 
 export class CommandError extends Error {
   override readonly name = 'CommandError'
-  /** Undefined if the program could not start or was killed. */
+  /** Undefined if the command could not start or was killed. */
   readonly exitCode: number | undefined
   readonly stderr: string
-  /** True if the program is not installed. */
+  /** True if the command is not installed. */
   readonly isMissing: boolean
 
   constructor(command: string, how: string, exitCode: number | undefined, stderr: string, isMissing = false) {
@@ -29,9 +29,9 @@ export class CommandError extends Error {
   }
 }
 
-/** A program that runs longer than this is killed. It may be waiting for a lock, for example. */
+/** A command that runs longer than this is killed. It may be waiting for a lock, for example. */
 const timeoutMs = 30_000
-/** Limits concurrent programs when many networks change at once. More would only compete with each other. */
+/** Limits concurrent commands when many networks change at once. More would only compete with each other. */
 const maxRunning = 8
 /** Directories appended to PATH, because a system service's PATH may not include the location of `ip` and `nft`. */
 const directories = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
@@ -78,7 +78,7 @@ function isExecutable(path: string): boolean {
   return file !== undefined && file.isFile() && (file.mode & 0o111) !== 0
 }
 
-/** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */
+/** Returns a command's first error as one line, joined with the faulty input that `nft` prints below it. */
 export function firstError(error: unknown): string {
   const [reason = '', input] = errorText(error)
     .split('\n')

@@ -62,9 +62,10 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
 }
 
 /**
- * Whether a VXLAN device only moves into the tunnel or out of it. It then keeps its routes, so no connection is refused.
- * The kernel cannot change a device's IP family. It also caches the source for each peer until that peer's address
- * changes, which a switch of the path ensures.
+ * Whether the only change to a VXLAN device is that its source address moves into the WireGuard tunnel or out of it.
+ * The device is then updated in place and keeps its routes, so no connection is refused. Other changes of the source
+ * need a new device: the kernel cannot change its IP family, and it caches the source for each peer until the peer's
+ * address changes too.
  */
 function switchesPath({ link }: EntryOf<'link'>, next: NetworkEntry | undefined): boolean {
   if (link.kind !== 'vxlan' || next?.kind !== 'link' || next.link.kind !== 'vxlan') return false

@@ -5,7 +5,7 @@ import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { ConnectionTable, Kernel } from './kernel.js'
 import type { Tickle } from './tickle.js'
 
-/** Selects containers by their address, which is in its shortest spelling. */
+/** Selects containers by their IP address. An IPv6 address is passed in its canonical, shortest form. */
 export type AddressTest = (address: string) => boolean
 
 export function isOneOf(addresses: Iterable<string>): AddressTest {
@@ -59,7 +59,7 @@ export async function resetConnections(kernel: Kernel, name: string | undefined,
   const mayLeadOutside = name === getNamespaceName(gatewayNetworkId)
   const tickles: Tickle[] = []
   for (const { state, hasZone, original, reply } of deleted) {
-    // A connection with a zone has entered the routing mesh at another node, which resets it.
+    // A connection with a conntrack zone has entered the routing mesh at another node, which resets it.
     if (state !== 'ESTABLISHED' || hasZone) continue
     if (isGone(reply.from.address)) tickles.push({ from: original.to, to: original.from })
     if (isGone(original.from.address) && !mayLeadOutside) tickles.push({ from: reply.to, to: reply.from })
@@ -77,7 +77,10 @@ export async function markedClients(table: ConnectionTable, name: string, server
   return new Set(marked.map(({ original: { from } }) => `${from.address}:${from.port}`))
 }
 
-/** On the host, only the targets of translations count. Other entries are not Skep's, or stop at the gateway namespace. */
+/**
+ * Whether one end of a connection has a matching address. On the host, only the target of a DNAT counts. The host's
+ * other entries are not Skep's, or end at the gateway namespace.
+ */
 function hasEnd(connection: ConntrackEntry, name: string | undefined, matches: AddressTest): boolean {
   const { original, reply } = connection
   if (name === undefined) return isTranslated(connection) && matches(reply.from.address)

@@ -3,8 +3,8 @@ import type { LocalEndpoint } from '../local-endpoint.js'
 import { changeAll, KernelError, type Kernel } from './kernel.js'
 
 /**
- * Keeps the MTU of running containers equal to that of their network, which falls when the swarm encrypts. With a larger
- * one, TCP would adapt, but a container would lose its first large datagram to each destination.
+ * Keeps the MTU of running containers equal to that of their network, which falls when the swarm encrypts. If a
+ * container kept a larger MTU, TCP would adapt, but the first large datagram to each destination would be lost.
  */
 export class ContainerMtus {
   readonly #kernel: Kernel
@@ -16,7 +16,8 @@ export class ContainerMtus {
   }
 
   /**
-   * Sets the MTU on both ends of each veth pair. Skips a container that has not got its end yet, or has ended.
+   * Sets the MTU on both ends of each veth pair. Skips a container that has not received its interface yet, or has
+   * exited.
    * @param endpoints the local containers of the network.
    * @throws {KernelError}
    */

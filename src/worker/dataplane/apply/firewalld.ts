@@ -2,7 +2,10 @@ import { existsSync } from 'node:fs'
 import { Coalescer } from '../coalescer.js'
 import { firstError, CommandError, type CommandRunner } from './command-runner.js'
 
-/** firewalld creates this directory when it starts. Testing it spares other hosts a program. */
+/**
+ * firewalld creates this directory when it starts. Checking for it saves a call of `firewall-cmd` on hosts without
+ * firewalld.
+ */
 const runtimeDirectory = '/run/firewalld'
 /** The exit code of `firewall-cmd` if firewalld is stopped (252), or D-Bus is (36). */
 const notRunning = [252, 36]

@@ -51,7 +51,7 @@ interface HostRoute {
   readonly isDown: boolean
 }
 
-/** Shorter prefixes stand for a default route, as the 0.0.0.0/1 of a VPN does. */
+/** A route with a shorter prefix counts as a default route, such as a VPN's 0.0.0.0/1. */
 const minRoutePrefix = 8
 
 /** Lists the subnets to which this host has a route, in any table. Omits default routes and Skep's own devices. */

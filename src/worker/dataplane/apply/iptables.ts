@@ -2,7 +2,7 @@ import type { DesiredIptablesRule } from '../plan/desired.js'
 import { firstError, CommandError, type CommandRunner } from './command-runner.js'
 import type { UserRules } from '../plan/user-rules.js'
 
-/** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other programs share. */
+/** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other processes share. */
 export class Iptables {
   readonly #runner: CommandRunner
   #refused: string | undefined
@@ -35,7 +35,7 @@ export class Iptables {
     const found = await this.#compare(desired)
     for (const { command, missing, foreign, present } of found) {
       const kept = present.filter((line) => !foreign.includes(line))
-      // Positions refer to the chain without the new rules, so the rules for its start come last.
+      // Insert the rules for the start of a chain last, because they would shift the positions that the others use.
       const lines = [
         ...foreign.map((line) => line.replace('-A', '-D')),
         ...missing
@@ -82,7 +82,7 @@ export class Iptables {
     return comparisons
   }
 
-  /** Lists the current rules. Returns undefined if the program is unusable, in which case Skep adds no rules. */
+  /** Lists the current rules. Returns undefined if the command is unusable, in which case Skep adds no rules. */
   async #read(command: string): Promise<readonly string[] | undefined> {
     if (command === runner[6]) this.#refused = undefined
     try {

@@ -10,7 +10,7 @@ import type { CommandRunner } from './command-runner.js'
 import type { Tickle } from './tickle.js'
 
 /**
- * Reads and changes network namespaces. Only firewalls, WireGuard and the files of namespaces need programs.
+ * Reads and changes network namespaces. Only firewalls, WireGuard and the files of namespaces need external commands.
  * Each `namespace` is a name in `/run/netns`, a path, or undefined for the host's. Methods throw {@link KernelError}.
  */
 export interface Kernel extends CommandRunner {
@@ -113,7 +113,7 @@ export const namespacePath = (name: string): string => resolve('/run/netns', nam
 
 export const sysctlPath = (key: string): string => `/proc/sys/${key.replaceAll('.', '/')}`
 
-/** Returns the program and arguments that run a command in a namespace. */
+/** Returns the executable and arguments that run a command in a namespace. */
 export function wrapInNamespace(
   name: string | undefined,
   command: string,

@@ -29,7 +29,7 @@ export class NamespaceFile {
     const path = namespacePath(this.#name)
     const missing = !this.exists()
     if (missing) {
-      // Another program may have given the name to a new namespace.
+      // Another process may have given the name to a new namespace.
       if (namespaceAt(path) !== undefined) await this.#runner.run('ip', ['netns', 'del', this.#name])
       // If someone unmounted the namespace without deleting its file, the empty mount point is still there. Remove it.
       await rm(path, { force: true })

@@ -26,7 +26,7 @@ import { freeVxlanId } from './vxlan-owner.js'
 
 /**
  * The state that skepd has applied to a namespace. The kernel watchers in `watch/` use it to tell skepd's own changes
- * from those of other programs.
+ * from those of other processes.
  */
 export interface Applied {
   /**

@@ -22,14 +22,14 @@ export type ProbeResult =
   | { readonly problem: string; readonly cause?: 'not-root' }
   | { readonly facts: HostFacts }
 
-/** The required programs, each with the package that error messages suggest installing. */
+/** The required commands, each with the package that error messages suggest installing. */
 const runner = {
   ip: 'iproute2',
   nft: 'nftables',
   nsenter: 'util-linux',
 }
 
-/** Returns the programs that the data path needs and this host lacks, each with its package. */
+/** Returns the commands that the data path needs and this host lacks, each with its package. */
 export async function missingCommands(run: CommandRunner): Promise<ReadonlyMap<string, string>> {
   const names = Object.keys(runner).join(' ')
   const output = await run.run('sh', [

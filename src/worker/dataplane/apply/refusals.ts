@@ -18,7 +18,7 @@ export class Refusals {
   /**
    * Waits for `work`, and records the kernel's refusal instead of throwing.
    * @param part the words that follow "cannot" in the message.
-   * @throws {CommandError} if a program is missing or was killed.
+   * @throws {CommandError} if a command is missing or was killed.
    */
   async tolerate(part: string, work: Promise<void>): Promise<void> {
     try {

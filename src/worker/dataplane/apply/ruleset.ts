@@ -39,7 +39,7 @@ export class Ruleset {
     this.#log = log
   }
 
-  /** How many nftables transactions this object has committed. Used to detect changes made by other programs. */
+  /** How many nftables transactions this object has committed. Used to detect changes made by other processes. */
   get transactions(): number {
     return this.#transactions
   }
@@ -67,7 +67,7 @@ export class Ruleset {
     return (await this.#list()).size > 0
   }
 
-  /** Returns the changes that other programs have made since the last `load`. */
+  /** Returns the changes that other processes have made since the last `load`. */
   async differences(): Promise<readonly string[]> {
     if (this.#loaded === undefined) return []
     this.#expected ??= await this.#listInScratchNamespace(this.#loaded.objects)
@@ -106,7 +106,7 @@ export class Ruleset {
 
   /**
    * Returns our rules as `nft list` would print them, so that they can be compared with the live table. `nft` reformats
-   * what it loads, so we load the rules into a throwaway namespace, safe from other programs, and list them there.
+   * what it loads, so we load the rules into a throwaway namespace, safe from other processes, and list them there.
    */
   async #listInScratchNamespace(objects: Objects): Promise<Objects | undefined> {
     if (objects.size === 0) return objects

@@ -4,11 +4,12 @@ import { isOneOf, resetConnections, type AddressTest } from './connections.js'
 import type { Kernel } from './kernel.js'
 
 /**
- * Keeps a container from inheriting conntrack entries with its address. Packets of an entry pass all rules, so they
- * would reach that container on any port.
+ * Deletes the conntrack entries of a container's address before another container gets that address. Packets of a known
+ * connection pass all firewall rules, so they would reach the new container on any port.
  *
- * It needs no notice of a removal: it compares the owners of each plan with those of the last, and the first plan with
- * the kernel's table. So a free address needs no search.
+ * Callers do not report removals. This class compares the owner of each address with that in the previous plan. After
+ * the first plan, it also deletes the entries of all unused addresses. So assigning a free address needs no search of
+ * the conntrack table.
  */
 export class StaleConnections {
   readonly #name: string | undefined

@@ -14,7 +14,7 @@ const dockerDirectory = '/run/docker/netns'
  * Frees a VXLAN ID by deleting the device that an earlier skepd left behind. The kernel allows each ID only once per
  * port, across all namespaces.
  * @param inUse the names of Skep's namespaces that must be kept.
- * @throws {SwarmError} FailedPrecondition when the device is still needed or belongs to another program.
+ * @throws {SwarmError} FailedPrecondition when the device is still needed or belongs to another process.
  */
 export async function freeVxlanId(
   kernel: Kernel,

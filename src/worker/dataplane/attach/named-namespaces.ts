@@ -218,7 +218,8 @@ export function chooseGatewayAddresses(
   const [{ subnet: subnet4 }] = subnets
   // The first and the last address of the subnet are not for hosts.
   const count = 2 ** (32 - Number(subnet4.split('/')[1])) - 2
-  // Start at a random address. That makes it unlikely to reuse a just-released one, which the host's programs may still dial.
+  // Start at a random address. That makes it unlikely to reuse a just-released one, which the host's processes may
+  // still dial.
   const start = env.randomInt(count)
   for (let tried = 0; tried < count; tried++) {
     const offset = 1 + ((start + tried) % count)

@@ -10,7 +10,7 @@ import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
 /**
- * The `skep-dns` program, also called the monitor: the privileged half of the DNS server. It takes the path of
+ * The `skep-dns` process, also called the monitor: the privileged half of the DNS server. It takes the path of
  * `dns.json` as its argument. After a restart, skepd looks for that argument to find this process again.
  */
 

@@ -14,7 +14,7 @@ const { O_APPEND, O_WRONLY } = constants
 const Texts = Type.Array(Type.String())
 const rowChanges = (row: TSchema) => Type.Object({ put: Type.Array(row), removed: Texts })
 
-/** The members without which a saved change cannot be served. */
+/** Validates only the fields that the DNS server needs from a saved change. */
 const DnsChangeSchema = Type.Object({
   zones: rowChanges(
     Type.Object({
@@ -28,12 +28,14 @@ const DnsChangeSchema = Type.Object({
 })
 const changesShape = new Shape(Type.Array(Type.Unsafe<DnsChange>(DnsChangeSchema)))
 
-/** Bounds the time to read the file, because each change copies its zones. */
+/**
+ * After this many changes, the file is rewritten. Reading it is slow otherwise, because each change copies its zones.
+ */
 const maxAppendedChanges = 200
 
 /**
  * Saves the DNS configuration for the next skepd, until the host reboots. The file has one `DnsChange` on each line, so
- * a change costs only its own size. The first line leads from the empty configuration to a complete one.
+ * a change costs only its own size. The first line has the complete configuration, as a change from the empty one.
  */
 export class DnsJournal {
   readonly #env: Pick<Env, 'log'>
@@ -63,7 +65,8 @@ export class DnsJournal {
 
   /**
    * Resolves when the file contains `config` or a later one.
-   * @param change leads from the previous call's `config` to this one. Without it, the whole file is written.
+   * @param change the difference between the previous call's `config` and this one. Without it, the whole file is
+   * written.
    */
   save(config: DnsConfig, change?: DnsChange): Promise<void> {
     this.#config = config

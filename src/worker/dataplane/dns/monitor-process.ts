@@ -23,7 +23,10 @@ const pingEveryMs = 2000
 const maxOpenPings = 3
 const maxOpenPingsAtStart = 30
 const killAfterMs = 60_000
-/** A node's first container waits for the search of `/proc`, and each read takes several turns of the event loop. */
+/**
+ * How many files in `/proc` to read at once. Each read takes several turns of the event loop, and a node's first
+ * container waits for the search.
+ */
 const readsAtOnce = 32
 
 /** A DNS monitor process that this skepd has started. */

@@ -13,7 +13,7 @@ const retryMs = 2000
 export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string
-  /** Gives a restarted skepd the names before it hears from a manager. */
+  /** Saves the DNS records, so that a restarted skepd has them before it reaches a manager. */
   readonly #journal: DnsJournal
   readonly #work = new Coalescer(() => this.#sync())
   #input: DnsInput | undefined

@@ -45,7 +45,9 @@ export class Tunnel {
   readonly #kind: TunnelOptions['kind']
   /** The key of the device. */
   #key: KeyPair
-  /** The successor of a retired key. The device gets it when the managers send it to the peers. */
+  /**
+   * The new key during a key rotation. The device switches to it when the managers have distributed it to the peers.
+   */
   #nextKey: KeyPair | undefined
   /** Whether the device was created or adopted, and so should exist. */
   #hasDevice: boolean
@@ -186,7 +188,7 @@ export class Tunnel {
     const { set, remove } = peerChanges(listPeers(tables), device?.peers ?? new Map(), (peer) =>
       isConnected(peer, nowMs),
     )
-    // Removals come first, so that no failure leaves a removed node its access.
+    // Remove peers first, so that a removed node loses its access even if a later step fails.
     if (remove.length > 0)
       await this.#kernel.run('wg', ['set', tunnelDevice, ...remove.flatMap((key) => ['peer', key, 'remove'])])
     const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', tunnelDevice)

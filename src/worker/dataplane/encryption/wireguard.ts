@@ -13,7 +13,7 @@ export interface KeyPair {
 const pkcs8Header = Buffer.from('302e020100300506032b656e04220420', 'hex')
 const keyLength = 32
 
-/** Parses the output of `wg show all dump`, which includes devices of other programs. */
+/** Parses the output of `wg show all dump`, which includes devices of other processes. */
 export function parseDump(dump: string): ReadonlyMap<string, DeviceState> {
   const devices = new Map<string, DeviceState & { readonly peers: Map<string, PeerState> }>()
   for (const line of dump.split('\n')) {
@@ -83,8 +83,8 @@ export function peerConfig(peers: readonly TunnelPeer[]): string {
  * Applies `entries` in one batch by calling `run`, which invokes `wg`. If the batch
  * fails, each half is retried separately, so that one bad entry does not block the others.
  * @param run must be idempotent.
- * @returns the entries that the program rejected, each with a one-line reason.
- * @throws {CommandError} if the program is missing or was killed.
+ * @returns the entries that `wg` rejected, each with a one-line reason.
+ * @throws {CommandError} if the command is missing or was killed.
  */
 export async function applyAndCollectErrors<T>(
   entries: readonly T[],

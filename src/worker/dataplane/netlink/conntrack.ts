@@ -3,7 +3,7 @@ import { NLM_F_DUMP } from './constants.js'
 import { attributeAt, attributeIp, type NetlinkMessage, type NetlinkRequest } from './messages.js'
 
 export interface SocketEnd {
-  /** In its shortest spelling. */
+  /** An IP address. IPv6 is in its canonical, shortest form. */
   readonly address: string
   readonly port: number
 }
@@ -48,7 +48,7 @@ export const listConnections: NetlinkRequest = {
   payload: Buffer.alloc(nfgenmsgBytes),
 }
 
-/** The kernel finds the entry by the tuple, zone and ID of its listing, whatever its state is by now. */
+/** Encodes the deletion of a listed entry. The kernel finds it by tuple, zone and ID, even if its state has changed. */
 export function deleteConnection({ payload }: ConntrackEntry): NetlinkRequest {
   return { type: IPCTNL_MSG_CT.DELETE, flags: 0, payload }
 }

@@ -23,7 +23,7 @@ interface Endpoint {
 export function createPeerUidLookup(server: Server): PeerUid | undefined {
   const bound = server.address()
   if (process.platform !== 'linux' || bound === null || typeof bound === 'string') return undefined
-  // A kernel that does not find the listening socket would find no other.
+  // Test the lookup on the listening socket. If the kernel cannot find that one, it lacks `tcp_diag`.
   if (findSocketOwner(bound, { ...bound, port: 0 }) === undefined) return undefined
   return ({ localAddress = '', localPort = 0, remoteAddress = '', remotePort = 0 }) =>
     findSocketOwner({ address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })

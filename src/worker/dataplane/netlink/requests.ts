@@ -152,7 +152,7 @@ function address(entry: EntryOf<'address'>, index: number): readonly Buffer[] {
 
 function route({ destination, table, via }: EntryOf<'route'>, index: number, isDeleted: boolean) {
   const { bytes, family, length } = parsePrefix(destination)
-  // A deletion matches the route whatever its scope and protocol, because it may belong to another program.
+  // A deletion matches the route whatever its scope and protocol, because it may belong to another process.
   const scope4 = isDeleted ? RT_SCOPE.NOWHERE : via === undefined ? RT_SCOPE.LINK : RT_SCOPE.UNIVERSE
   const scope = family === AF_INET ? scope4 : RT_SCOPE.UNIVERSE
   return [

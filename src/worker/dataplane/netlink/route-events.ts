@@ -195,7 +195,7 @@ function decodeNeighbour(payload: Buffer, isDeleted: boolean, nameOf: NameOf): E
   const mac = formatMac(attributes.get(NDA.LLADDR))
   if (payload[0] === AF_BRIDGE)
     return { kind: 'entry', entry: { kind: 'fdb entry', device, mac, destination }, isDeleted }
-  // A neighbour that the kernel has learned is not Skep's, so Skep's counts as deleted.
+  // Skep's neighbour entries are permanent. If the kernel reports a learned one, it has replaced Skep's.
   const isLearned = (payload.readUInt16LE(8) & NUD.PERMANENT) === 0
   const entry = { kind: 'neighbour', device, address: destination, mac } as const
   return { kind: 'entry', entry, isDeleted: isDeleted || isLearned }

@@ -19,13 +19,13 @@ export interface ProbedNode {
   readonly nodeId: string
   /** The UDP port that gets the datagram. */
   readonly port: number
-  /** Makes the host answer only if its own firewall accepts the datagram. */
+  /** Makes the host respond only if its own firewall accepts the datagram. */
   readonly passesFirewall?: boolean
 }
 
 /**
- * The rule that answers probes gets its own nftables table, because Skep's main table does not exist on a node that has
- * no swarm networks.
+ * The rule that responds to probes gets its own nftables table, because Skep's main table does not exist on a node that
+ * has no swarm networks.
  */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
@@ -36,7 +36,8 @@ const retryMs = 30_000
  * take over its address.
  */
 function buildPayload({ nodeId, passesFirewall }: Omit<ProbedNode, 'port'>): Buffer {
-  // Zeros stand where VXLAN has its ID, because Skep's own rules drop a program's datagram with the ID of a network.
+  // The bytes in the position of the VXLAN ID are zero, because Skep's rules drop a foreign datagram that has a
+  // network's ID there.
   if (passesFirewall === true) return Buffer.concat([Buffer.from('open')], 8)
   return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
 }
@@ -63,7 +64,9 @@ function replyRules(node: ProbedNode): readonly string[] {
   ]
 }
 
-/** Installs the nftables rule that makes this host's kernel answer `probeHost`, and restores the rule if it is lost. */
+/**
+ * Installs the nftables rule that makes this host's kernel respond to `probeHost`, and restores the rule if it is lost.
+ */
 export class ProbeResponder {
   readonly #env: Env
   readonly #runner: CommandRunner
@@ -73,7 +76,7 @@ export class ProbeResponder {
   readonly #watch: TableWatch
   /**
    * How many times skepd itself has changed the probe's nftables table since the last check. If the kernel reports more
-   * changes than this, another program has touched the table.
+   * changes than this, another process has touched the table.
    */
   #transactions = 0
   #cancelRetry: () => void = () => undefined

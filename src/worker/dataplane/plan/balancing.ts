@@ -33,8 +33,9 @@ export function selectTargets(
 }
 
 /**
- * Whether a container's connections must be reset: the managers have given it up, and its node fails our probes. Failed
- * probes alone may be a short network fault, and a node that has only lost its managers still serves its clients.
+ * Whether a container's connections must be reset: the managers have given up on it, and its node fails our probes.
+ * Failed probes alone may be a short network fault, and a node that has only lost its managers still serves its
+ * clients.
  * @param silent undefined if this node cannot probe its peers.
  */
 export const isGone = (
@@ -62,7 +63,8 @@ export function balance(
   const bracketed = family === 'ip6' ? `[${first}]` : first
   const toFirst = `dnat ${family} to ${portOf ? `${bracketed}:${portOf(first)}` : first}`
   if (targets.length === 1) return [toFirst]
-  // Each port has a rule. A packet that finds nothing in one map goes on to the next, which counts only such packets.
+  // Each target port gets its own rule. A packet whose number is not in one rule's map falls through to the next rule,
+  // whose counter sees only those packets.
   const rules: string[] = []
   let taken = 0
   for (const [suffix, group] of groupBy(targets, (target) => (portOf ? ` : ${portOf(target)}` : ''))) {
@@ -74,6 +76,7 @@ export function balance(
     rules.push(`dnat ${family} to ${pick} map { ${elements.join(', ')} }${suffix}`)
     taken += group.length
   }
-  // A packet that is in the chain while a transaction replaces it finds the old map empty. The last rule catches it.
+  // Add a fallback rule. While a transaction replaces the chain, a packet that is passing through finds the old map
+  // empty.
   return [...rules, toFirst]
 }

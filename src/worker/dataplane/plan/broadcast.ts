@@ -4,7 +4,7 @@ import { nftChain } from './nft.js'
 
 /**
  * Copies IPv4 broadcast and multicast packets to the network's other containers on this node, as the bridge of Docker's
- * overlay driver does. Programs use them to discover their peers. Docker does not send them to other nodes either.
+ * overlay driver does. Applications use them to discover their peers. Docker does not send them to other nodes either.
  * @returns the body of a table of the family `ip`, because `inet` has no `dup`.
  */
 export function buildBroadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'addresses'>[]): string {

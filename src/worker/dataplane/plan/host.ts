@@ -47,7 +47,8 @@ export function planHost({
   const { device, subnets } = gateway
   const translated = buildHostView(ports, gateway)
   const owners = new Map(subnets.flatMap(({ router }) => buildOwnerEntries(device, [router])))
-  // The host's entries are still right for a new container that has the same address and the same ports.
+  // Identify the owner of an address by its ports. The host's conntrack entries stay valid for a new container with the
+  // same address and ports.
   for (const port of ports.filter(({ isHostMode }) => isHostMode))
     for (const target of port.targets)
       owners.set(target, `${owners.get(target) ?? ''}${claimKey(port)}:${port.targetPort} `)
@@ -147,8 +148,8 @@ function sourceRules(device: string, { subnet, gateway, source }: GatewaySubnet)
 }
 
 /**
- * Accepts the traffic inside the tunnel, whose addresses no user's rule knows. The firewall has already judged the
- * encrypted packets, and Skep's own rules let only VXLAN through.
+ * Accepts the traffic inside the tunnel, because users have no rules for its addresses. The firewall has already
+ * checked the encrypted packets, and Skep's own rules let only VXLAN through.
  */
 const tunnelRules: readonly DesiredIptablesRule[] = [
   { family: 4, chain: 'INPUT', match: '-i skwg+', target: 'ACCEPT' },

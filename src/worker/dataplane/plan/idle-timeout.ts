@@ -32,11 +32,11 @@ export function idleTimeout(
 
 /**
  * How long a connection that one side has closed may wait for the other side's data. With conntrack's default of a
- * minute, a later answer is not translated. A longer time would fill the table with clients that have vanished.
+ * minute, a later response would miss its NAT. A longer time would fill the table with clients that have vanished.
  */
 export const halfClosedSeconds = 3600
 
-/** For the host's namespace, whose own settings Skep leaves alone. */
+/** Applies `halfClosedSeconds` in the host's namespace, where Skep does not change the conntrack sysctls. */
 export const halfClosedTimeout = (protocol: string, family: 'ip' | 'ip6'): IdleTimeout | undefined =>
   protocol === 'tcp'
     ? buildIdleTimeout(`sk_half-closed-${family}`, protocol, family, ['close_wait'], halfClosedSeconds)

@@ -92,7 +92,10 @@ const betweenNodes = ({ link, self, tasks }: Mesh, gateway: Gateway): readonly s
   ]),
 ]
 
-/** Hides clients from containers whose default route leads elsewhere. Their replies would not return through the mesh. */
+/**
+ * Returns SNAT rules that hide the client's address from containers whose default route leads elsewhere. Their replies
+ * would not return through the mesh.
+ */
 function secondaryRules(tasks: readonly MeshTask[], { subnets }: Gateway): readonly string[] {
   return tasks.flatMap(({ gatewayEndpoint }) =>
     gatewayEndpoint?.isSecondary === true

@@ -93,15 +93,18 @@ const sourceFilter = nftChain('sk_filter-addresses', [
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
 
-/** conntrack does not translate a packet that it finds invalid. The client would answer it with a reset. */
+/**
+ * conntrack does not translate a packet that it finds invalid. The client would respond to it with a reset, so drop it.
+ */
 const invalidFilter = nftChain('sk_drop-invalid', [
   'type filter hook forward priority 2; policy accept;',
   'meta l4proto tcp ct state invalid drop',
 ])
 
 /**
- * Answers packets for addresses without a container, which the default routes bring here. An open TCP connection ignores
- * ICMP errors, so it gets a reset. A connection that still has its conntrack entry does not, because its route may be under repair.
+ * Rejects packets for addresses without a container, which the default routes bring here. An open TCP connection
+ * ignores ICMP errors, so it gets a reset. A connection that still has its conntrack entry does not, because its route
+ * may be under repair.
  */
 const noContainer = nftChain('sk_no-container', [
   'type filter hook forward priority -1; policy accept;',

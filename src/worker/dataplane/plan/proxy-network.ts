@@ -23,7 +23,8 @@ export function buildProxyNetworkRules(
     const used = new Set(selectTargets(tasks, peers))
     return tasks.flatMap((task) => (peers.silent.has(task.nodeId) && !used.has(task) ? task.addresses : []))
   })
-  // A proxy without skepd keeps its old routes. It can know a newer task's address only as that of another task.
+  // While its skepd is down, a proxy keeps its old routes. Block it from newer tasks, because such a task may have
+  // inherited the address of another site's task.
   const reused = endpoints.flatMap(({ staleSinceMs, addresses: [proxy] }) =>
     staleSinceMs === undefined
       ? []

@@ -48,16 +48,16 @@ export interface PublishedPort extends HostPortClaim {
   readonly hidesClient: boolean
 }
 
-/** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other programs from using it. */
+/** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other processes from using it. */
 export type ReservedAddresses = readonly string[]
 
 /**
- * The host ports that Skep has reserved, by `claimKey`. If Skep wants a port but it is not in this map, another program
+ * The host ports that Skep has reserved, by `claimKey`. If Skep wants a port but it is not in this map, another process
  * is using it.
  */
 export type ReservedPorts = ReadonlyMap<string, ReservedAddresses>
 
-/** The members that identify a claim. */
+/** The fields that identify a claim. */
 export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at' | 'limits'>
 
 export const claimKey = ({ protocol, port, at, limits = [] }: ClaimedPort): string =>
@@ -149,8 +149,9 @@ export function listIngressPorts(input: PublishedInput): readonly PublishedPort[
 }
 
 /**
- * Narrows a port to what the releases of all its tasks allow, because the host chooses the address before a container
- * is chosen. A task counts from before its start until it gets no new connections.
+ * Restricts a port to the host addresses that all its tasks allow. Tasks of different releases may have different
+ * settings, and the host accepts a connection before a container is chosen. A task counts from before its start until
+ * it gets no new connections.
  */
 function narrowPort(
   port: PublishedPort,
@@ -162,11 +163,12 @@ function narrowPort(
   let { hidesClient } = port
   for (const endpoint of endpoints) {
     if (!endpoint.serving && endpoint.phase === undefined) continue
-    // Even the service's options may name other addresses for the task's own port.
+    // Check a task without options of its own too. Its target port may differ, and `skep.publish-addr` can depend on
+    // that.
     const own: PublishOptions = endpoint.publishOptions ?? service.options
     const at = findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)
     places.push(publishedAt(port, at, userRules))
-    // A server that checks its clients' addresses may trust those of the nodes.
+    // Hide the client only if every task asks for that. A server with an allow list may trust the nodes' addresses.
     if (own.ingress !== 'snat') hidesClient = false
   }
   const lists = new Map(places.filter(({ at }) => at.length > 0).map(({ at }) => [at.join(), at]))
@@ -229,7 +231,7 @@ const servicePorts = memoize(
 
 type PublishedPlace = Pick<HostPortClaim, 'at' | 'isIpv4Only'>
 
-/** Returns where a port answers. @param at the port's entries in `skep.publish-addr`. */
+/** Returns the host addresses on which a port is published. @param at the port's entries in `skep.publish-addr`. */
 function publishedAt(
   { protocol, port, to }: Pick<HostPortClaim, 'protocol' | 'port' | 'to'>,
   at: readonly string[],

@@ -1,14 +1,17 @@
-// Sockets do not show whether a response will ever end, and Traefik does not tell. But the response's first bytes do.
+// Marks the connections that carry a WebSocket or an event stream, so that a stopping task does not wait for them to
+// end. Neither the sockets nor Traefik reveal that, so these rules look at the first bytes of each response.
 import { nftChain } from './nft.js'
 
 /** The bit in the conntrack mark of a connection that carries a WebSocket or an event stream. */
 export const streamMark = 1
-/** The marks differ, because the next request clears that of an event stream, while an upgrade is permanent. */
+/**
+ * Two marks are needed: the next request on the connection clears an event stream's, but a WebSocket's is permanent.
+ */
 const marks = { events: streamMark, upgraded: streamMark | 2 }
 
 /** The size of Linux's TCP header, with its timestamps. */
 const headerBytes = 32
-/** Older kernels compare no bytes that begin further behind the start of that header. */
+/** The largest offset from the start of the TCP header at which older kernels can match bytes. */
 const maxOffset = 255
 const wordBytes = 12
 

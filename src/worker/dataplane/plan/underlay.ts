@@ -43,7 +43,7 @@ export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some((
  * even if the kernel must then fragment its VXLAN packets.
  */
 export function computeMtu(network: DataPathNetwork, underlay: Underlay): number {
-  // Containers get the smaller MTU before the swarm sends through the tunnel, and keep it until that has ended.
+  // While encryption is being switched on or off, use the smaller MTU, which fits both paths.
   const fitting =
     network.encrypted || hasTunnels(underlay.encryption)
       ? tunnelMtu(underlay) - vxlanOverhead[4]

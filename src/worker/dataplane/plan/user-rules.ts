@@ -24,7 +24,7 @@ const passesAllClients =
 /** Matches a rule that may stop a packet. That includes a jump to any other chain. */
 const mayStop = / -[jg] (?!(ACCEPT|RETURN|LOG|NFLOG)( |$))/
 
-/** Whether a rule may keep some client from this port. If in doubt, it says yes. */
+/** Whether a rule may keep some client from this port. Returns true if in doubt. */
 export function isRestricted(userRules: UserRules, destination: Destination): boolean {
   return userRules.some((chain) => restricts(chain, destination))
 }

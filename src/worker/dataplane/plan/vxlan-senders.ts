@@ -25,7 +25,7 @@ import type { Underlay } from './underlay.js'
 export const overlayDevice = 'vx0'
 
 /**
- * The TTL cap for packets that other programs send to the VXLAN port. Receivers treat a higher TTL as proof that a
+ * The TTL cap for packets that other processes send to the VXLAN port. Receivers treat a higher TTL as proof that a
  * packet came from one of Skep's VXLAN devices. The cap is half the kernel's default TTL of 64, so both kinds of
  * packets can still travel about 32 hops.
  */
@@ -44,7 +44,7 @@ const ourDevices = `{ "${overlayDevice}", "${meshDevice}" }`
 const isNotOurDevice = `iifname != ${ourDevices}`
 
 /**
- * Returns the nftables rules for the host's namespace. They cap the TTL of VXLAN packets that other programs send, and
+ * Returns the nftables rules for the host's namespace. They cap the TTL of VXLAN packets that other processes send, and
  * tag each incoming VXLAN packet with its sender.
  */
 export function buildVxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
@@ -61,7 +61,7 @@ export function buildVxlanSenderRules(tables: NetworkTables, underlay: Underlay)
     hasTunnels(encryption)
       ? [`${side} "skwg*" ip daddr ${tunnelSubnet} icmp type { echo-request, echo-reply } accept`]
       : []
-  // Even a device that has missed the switch sends no clear text.
+  // Drop unencrypted VXLAN packets, in case a device has not been switched to the tunnel.
   const dropPlain = `iifname ${ourDevices} oifname != "skwg*" udp dport ${port} ${hasOurId} drop`
   const tagPlain = [
     ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
@@ -95,7 +95,7 @@ export function buildVxlanSenderRules(tables: NetworkTables, underlay: Underlay)
       'iifname "skwg*" jump sk_tag',
       ...(encryption === 'on' ? [] : tagPlain),
       // Packets that get here are untrusted. Drop them only if they carry one of Skep's VXLAN IDs, because other
-      // programs may share this port, using lower IDs.
+      // processes may share this port, using lower IDs.
       `${hasOurId} drop`,
     ]),
     nftChain(

@@ -43,7 +43,7 @@ interface PortReservation {
   readonly sockets: Map<string, { close(): void }>
   /** The addresses of both families on which the port is reserved. */
   reserved: ReservedAddresses
-  /** The IPv4 addresses that another program bound while skepd restarted. They stay published. */
+  /** The IPv4 addresses that another process bound while skepd restarted. They stay published. */
   takenByOthers: ReservedAddresses
   /** The error for each address on which the port could not be reserved. */
   readonly problems: Map<string, string>
@@ -57,7 +57,7 @@ const release = { waitMs: 1000, pauseMs: 5 }
 
 /**
  * Reserves published ports by binding sockets to them, so that no other program can take them. Also detects ports that
- * another program already uses: `--publish 22:22` must not cut off ssh.
+ * another process already uses: `--publish 22:22` must not cut off ssh.
  */
 export class PortBinder {
   readonly #env: Env
@@ -81,7 +81,8 @@ export class PortBinder {
   }
 
   /**
-   * Reserves exactly these ports and releases all others. Retries ports that were in use before, unless they are kept.
+   * Reserves exactly these ports and releases all others. Retries ports that were in use before, except those in
+   * `KeptPorts`.
    * @param isComplete false if claims may be missing, as just after a restart. The IPv6 proxy then stays as it is.
    * @returns the addresses on which each port is reserved.
    */
@@ -124,7 +125,8 @@ export class PortBinder {
       reservation.claim = claim
       reservation.problems.clear()
       if (claim.protocol !== 'sctp') await this.#reserveIpv4(reservation, interfaces)
-      // Otherwise any user of the host could take over a port's clients.
+      // Keep publishing an address that another process bound while skepd restarted. Otherwise any user of the host
+      // could take over the port's clients.
       const { problems } = reservation
       reservation.takenByOthers = (saved[key] ?? []).filter((address) =>
         address === any4 ? problems.size > 0 : problems.has(address),
@@ -151,8 +153,8 @@ export class PortBinder {
   }
 
   /**
-   * Records the ports that the last `reserve` found in use by host programs (see `KeptPorts`). Call it only if that call
-   * had all ports of the routing mesh. Never rejects, because the other ports must work on a full disk too.
+   * Records the ports that the last `reserve` found in use by host processes (see `KeptPorts`). Call it only if that
+   * call had all ports of the routing mesh. Never rejects, because the other ports must work on a full disk too.
    */
   async keepRefused(): Promise<void> {
     const refused = [...this.#reservations.values()].flatMap(({ claim, takenByOthers, problems }) =>
@@ -182,7 +184,7 @@ export class PortBinder {
       if (problems.size === 0) return []
       const addresses = [...problems.keys()]
       const where = reserved.length === 0 ? 'on this node' : `at ${addresses.join(', ')}`
-      // A program on a loopback address, such as a DNS stub, takes no clients from other hosts.
+      // A process on a loopback address, such as a DNS stub, takes no clients from other hosts.
       const isFault = reserved.length === 0 || !addresses.every((address) => isOnLoopback({ address }))
       return {
         port,
@@ -204,7 +206,7 @@ export class PortBinder {
     if (claim.at.length === 0 && sockets.has(any4)) return
     if (claim.at.length === 0 && sockets.size === 0 && (await this.#open(reservation, any4)) === undefined)
       return
-    // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
+    // Bind each address separately: another process, such as a DNS server, may have the port on just one of them.
     const addresses = listAddresses(claim, interfaces).filter((address) => !isIpv6(address))
     // Node.js does not list an interface without a carrier, such as a `docker0` that has no containers.
     for (const address of addressLists(claim).flat().filter(isSingleIpv4)) {

@@ -11,7 +11,7 @@ export interface HostListener extends TakenPort {
   readonly pid: number
 }
 
-/** The programs with which Docker and Podman hold the ports of containers. */
+/** The processes with which Docker and Podman hold the ports of containers. */
 const engineProcesses = ['docker-proxy', 'dockerd', 'conmon', 'rootlessport']
 
 /**
@@ -23,7 +23,7 @@ export async function hostListeners(runner: Pick<CommandRunner, 'run'>): Promise
   const lines = (await runner.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])).matchAll(
     /^(tcp|udp|sctp) +\S+ +\d+ +\d+ +\[?(?:::ffff:)?([\da-f.:*]+)\]?(?:%\S+)?:(\d+) (?:.*?\("(.*?)",pid=(\d+).*)?/gm,
   )
-  // A program that skepd starts shares its sockets between fork and exec, and `ss` may list that child first.
+  // A process that skepd starts shares its sockets between fork and exec, and `ss` may list that child first.
   return [...lines]
     .filter(([line]) => !line.includes(`",pid=${process.pid},fd=`))
     .map(([, protocol = '', address = '', port, processName = '', pid = '0']) => ({

@@ -1,4 +1,4 @@
-// The IPv6 proxy: a separate program that listens on the published ports for IPv6 clients, and forwards them over IPv4,
+// The IPv6 proxy: a separate process that listens on the published ports for IPv6 clients, and forwards them over IPv4,
 // as docker-proxy does. It keeps running when skepd exits, so later versions of skepd must stay compatible with the
 // protocol below.
 //

@@ -7,19 +7,19 @@ import { addressesOverlap } from '../addresses.js'
 import type { HostPortClaim } from '../plan/published.js'
 import { readSavedState } from '../saved-state.js'
 
-/** How often to look whether the programs still listen. */
+/** How often to check whether the processes still listen. */
 const checkEveryMs = 30_000
 
 export interface KeptPortsOptions {
   readonly env: Env
   readonly listeners: () => Promise<readonly TakenPort[]>
   readonly files: Pick<Files, 'read' | 'write' | 'rename' | 'syncDirectory'>
-  /** The file outlasts a reboot, after which skepd may start before the programs. */
+  /** The file outlasts a reboot, after which skepd may start before the processes. */
   readonly path: string
 }
 
 interface Kept {
-  /** Where programs of the host have listened. Empty if only a container has the port. */
+  /** Where processes of the host have listened. Empty if only a container has the port. */
   readonly addresses: readonly string[]
   readonly forcedUpdates: number
 }
@@ -34,8 +34,8 @@ const keptShape = new Shape(
 )
 
 /**
- * Remembers the published ports that a program of the host had first, so that Skep does not take one while that program
- * restarts. A container's port is not kept, because that container is usually what the service replaces.
+ * Remembers the published ports that a process of the host had first, so that Skep does not take one while that process
+ * restarts. This does not apply to a container's port, because that container is usually what the service replaces.
  */
 export class KeptPorts {
   readonly #options: KeptPortsOptions

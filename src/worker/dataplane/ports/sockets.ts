@@ -51,7 +51,7 @@ export async function reserve(
   return { close: () => socket.close() }
 }
 
-/** Whether a socket can listen at an IPv4 address. After other errors it says yes, so that `reserve` reports them. */
+/** Whether a socket can listen at an IPv4 address. Returns true after other errors, so that `reserve` reports them. */
 export async function isOwnAddress(env: Env, address: string): Promise<boolean> {
   try {
     const probe = await reserve(env, { protocol: 'tcp', address, port: 0 })

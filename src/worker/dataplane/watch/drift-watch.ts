@@ -23,9 +23,9 @@ const fullComparisonMs = 300_000
  */
 const partsAtOnce = 20
 
-/** Rate limit for checking notifications. It is high, as a check runs no program and reads only what changed. */
+/** Rate limit for checking notifications. It is high, because a check runs no command and reads only what changed. */
 const judging: ThrottleOptions = { delayMs: 50, burst: 1, perSecond: 1000 }
-/** Rate limit for repairs. If another program keeps undoing them, they slow down to one per `sweepMs`. */
+/** Rate limit for repairs. If another process keeps undoing them, they slow down to one per `sweepMs`. */
 const repairing: ThrottleOptions = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
 /** Rate limit for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
 const restoringSysctls: ThrottleOptions = { delayMs: 0, burst: 10, perSecond: 2 }
@@ -48,7 +48,7 @@ export interface DriftTarget {
 /**
  * The kind of drift to repair. `anything` compares the whole namespace with its desired state. That is slow on a large
  * host, so firewall rules and sysctls have faster repairs of their own. Each kind is rate-limited separately, so a
- * program that keeps changing sysctls, for example, does not delay firewall repairs.
+ * process that keeps changing sysctls, for example, does not delay firewall repairs.
  */
 type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
@@ -111,9 +111,9 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // We detect nftables changes by other programs by comparing our own transaction count with the kernel's. The kernel
-    // does not report no-op transactions, so one of ours could hide a later outside change. Check now to resync the two
-    // counts.
+    // We detect nftables changes by other processes by comparing our own transaction count with the kernel's. The
+    // kernel does not report no-op transactions, so one of ours could hide a later outside change. Check now to resync
+    // the two counts.
     part.judge.request()
   }
 
@@ -214,7 +214,7 @@ export class DriftWatch implements PartObserver {
     const found = await this.#iptables.repair(desired)
     // firewalld may have restarted. With its iptables backend, this is the only sign of that.
     this.invalidateHost()
-    // Discard the cached hash of the iptables-legacy rules, which predates the repair. If another program broke the
+    // Discard the cached hash of the iptables-legacy rules, which predates the repair. If another process broke the
     // rules in the same way again, the hash would match and we would miss it.
     this.#legacy.invalidate()
     return found

@@ -15,10 +15,13 @@ export class EntryChanges {
   readonly #changes = new Map<string, { readonly entry: NetworkEntry; readonly isDeleted: boolean }>()
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
-  /** Those that went down. The others have lost an IPv4 address, which drops routes only if it was their last. */
+  /**
+   * The devices in `#flushed` that went down. The others have lost an IPv4 address, and lose their routes only if it
+   * was their last.
+   */
   readonly #downed = new Set<string>()
 
-  /** @param hostDevices Skep's devices, if this is the host's namespace, which also has other programs' entries. */
+  /** @param hostDevices Skep's devices, if this is the host's namespace, which also has other processes' entries. */
   constructor(hostDevices?: ReadonlySet<string>) {
     this.#isHost = hostDevices !== undefined
     this.#isOurs = (device) => hostDevices?.has(device) ?? device !== 'lo'
@@ -45,7 +48,7 @@ export class EntryChanges {
     if (entry.kind === 'rule') {
       if (origin === 'own') this.#set(entry, isDeleted)
     } else if (entry.kind === 'route') {
-      // In the host's namespace, another program's route may have replaced Skep's, so record Skep's as missing.
+      // In the host's namespace, another process's route may have replaced Skep's, so record Skep's as missing.
       if (origin !== 'automatic') this.#set(entry, isDeleted || (origin === 'foreign' && this.#isHost))
     } else if (this.#isOurs(entry.device)) {
       if (entry.kind === 'address' && isDeleted && !entry.address.includes(':')) this.#flush(entry.device)

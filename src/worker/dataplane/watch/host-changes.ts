@@ -4,7 +4,7 @@ import { hostMac } from '../plan/uplink.js'
 import type { NftEvent } from './nft-events.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
-/** Detects when other programs change host settings that Skep depends on: links, addresses, routes and firewalls. */
+/** Detects when other processes change host settings that Skep depends on: links, addresses, routes and firewalls. */
 
 /** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
 const isOfContainer = (link: LinkEvent) => /^(veth|skc)/.test(link.name) || isOurHostDevice(link)

@@ -63,7 +63,7 @@ export class NamespaceWatch {
     return readInode(this.#path) === this.#inode
   }
 
-  /** Whether another program has changed Skep's nftables tables since the last call. */
+  /** Whether another process has changed Skep's nftables tables since the last call. */
   hasForeignRules({ transactions }: Applied): boolean {
     this.#readAll()
     const own = transactions - this.#ownTransactions
@@ -91,7 +91,7 @@ export class NamespaceWatch {
   }
 
   /**
-   * Whether another program has changed a sysctl since the last call. Call it after `findDrift`.
+   * Whether another process has changed a sysctl since the last call. Call it after `findDrift`.
    * @param changes `notified` checks only the sysctls of devices for which the kernel reported a sysctl change.
    * `silent` also checks the sysctls whose changes the kernel never reports.
    */

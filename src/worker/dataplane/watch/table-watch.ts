@@ -1,7 +1,7 @@
 import { NetlinkSocket } from '../netlink/socket.js'
 import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
-/** Watches one of the host's nftables tables for changes made by other programs. */
+/** Watches one of the host's nftables tables for changes made by other processes. */
 export class TableWatch {
   readonly #socket: NetlinkSocket
   readonly #transactions: TransactionCounter
@@ -25,7 +25,7 @@ export class TableWatch {
   }
 
   /**
-   * Whether another program may have changed the watched nftables table since the last call.
+   * Whether another process may have changed the watched nftables table since the last call.
    * @param ownTransactions how many nftables transactions the caller itself has committed since then.
    */
   mayHaveForeignChanges(ownTransactions: number): boolean {

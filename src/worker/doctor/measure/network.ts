@@ -7,7 +7,7 @@ import type { Clash, PortState } from '../facts.js'
 import type { Address } from './managers.js'
 
 /**
- * Returns the program that is using a port on this host, unless that is skepd itself or the kernel.
+ * Returns the process that is using a port on this host, unless that is skepd itself or the kernel.
  * @param host the address on which the port is needed.
  */
 export async function findListener(

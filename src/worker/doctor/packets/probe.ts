@@ -8,7 +8,9 @@ export interface PathProbe {
   readonly goal: ProbeGoal
   /** Names the destination for the user, such as `10.0.0.2 in network db`. */
   readonly target: string
-  /** One answer is enough. Several packets keep one container with a firewall of its own from looking like a fault. */
+  /**
+   * A reply to any of these packets is enough. There are several, because one container may have a firewall of its own.
+   */
   readonly packets: readonly [Packet, ...Packet[]]
   /** The other node. */
   readonly nodeId?: string
@@ -19,13 +21,13 @@ export interface PathProbe {
 
 export interface PathProbeResult {
   readonly probe: PathProbe
-  /** `refused`: either the destination has answered that its port is closed, or a firewall has. */
+  /** `refused` means that the destination or a firewall has reported the port as closed. */
   readonly outcome: 'answered' | 'refused' | 'lost' | 'untried'
   /** The size of the ping. */
   readonly bytes: number
   /** If a ping of full size was lost, the largest one that was answered. 0 if none was. */
   readonly largestBytes?: number
-  /** If a probe of the gateway or the outside was lost: whether the router answers the host itself. */
+  /** If a probe of the gateway or the outside was lost: whether the router replies to the host's own ping. */
   readonly hasReplyForHost?: boolean | undefined
   readonly end?: PacketEnd
   /** Why the probe could not be sent. */

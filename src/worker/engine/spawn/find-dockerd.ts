@@ -4,7 +4,7 @@ import { tryOr } from '../../../env/expected-errors.js'
 
 /**
  * Finds `dockerd` in PATH, then in its usual directories. Skips skepd itself, which may be installed under that name.
- * @param self the paths of this program.
+ * @param self the paths of skepd's own executable.
  */
 export function findDockerd(path: string | undefined, self: readonly string[]): string | undefined {
   const own = new Set(self.map(resolved))

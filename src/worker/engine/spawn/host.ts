@@ -80,8 +80,8 @@ export class SystemEngineHost implements EngineHost {
   start(command: EngineCommand): number {
     this.#log.reset()
     rmSync(this.#socketPath, { force: true })
-    // A killed dockerd leaves this file. While any process has that PID, even a zombie, each new dockerd takes it for
-    // containerd, waits for it in vain, and exits (moby/moby#40292).
+    // A killed dockerd leaves this file. While any process has that PID, even a zombie, each new dockerd mistakes it
+    // for containerd, waits for it in vain, and exits (moby/moby#40292).
     rmSync(this.#containerdPidPath, { force: true })
     writeFileSync(command.configPath, command.config, { mode: 0o600 })
     const environment = Object.fromEntries(
@@ -95,7 +95,7 @@ export class SystemEngineHost implements EngineHost {
       stdio: ['ignore', this.#log.fd, this.#log.fd],
       env: environment,
     })
-    // This event comes too late for the caller. The missing PID tells the same.
+    // Ignore this event, which comes too late for the caller. A failed spawn also shows as a missing PID.
     child.on('error', () => undefined)
     child.unref()
     if (child.pid === undefined) throw new Error('no such program, or not executable')

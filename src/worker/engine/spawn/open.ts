@@ -49,7 +49,7 @@ export async function openSpawnedEngine(
   }
   const supervisor = new EngineSupervisor(env, host, command)
   try {
-    // Other settings restart an engine that still runs, so a typo would stop its containers for nothing.
+    // Validate changed settings first. They restart a running engine, so a typo would stop its containers for nothing.
     const running = host.running()?.command
     if (running !== undefined && !isSameCommand(running, command))
       await validateEngineSettings(binary, settings)

@@ -7,7 +7,7 @@ import type { EngineCommand } from './command.js'
 export interface EngineHost {
   /** Returns the engine process that a previous skepd with this data root left running, if any. */
   running(): { readonly pid: number; readonly command: EngineCommand } | undefined
-  /** Starts the engine, saves its details for `running()`, and returns its PID. @throws if the program is missing. */
+  /** Starts the engine, saves its details for `running()`, and returns its PID. @throws if the command is missing. */
   start(command: EngineCommand): number
   /** Rewrites the running engine's configuration file, and saves `command` for later calls to `running()`. */
   reconfigure(pid: number, command: EngineCommand): void

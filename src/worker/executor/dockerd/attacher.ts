@@ -21,8 +21,8 @@ export interface Attacher {
   /** True if the task's running container is not connected to its overlay networks, although this node supports them. */
   isIsolated(task: AssignedTask): boolean
   /**
-   * True if another program has deleted an interface of the task's container, or if the container got none because of
-   * a `problem` that has ended.
+   * True if another process has deleted an interface of the task's container, or if the container got none because of a
+   * `problem` that has ended.
    */
   hasLostInterface(taskId: string): boolean
   /** Returns the reason why this engine's containers cannot reach other nodes, or undefined if they can. */

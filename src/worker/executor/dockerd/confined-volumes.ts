@@ -42,7 +42,10 @@ function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
   return isPlainVolume(volume) ? undefined : 'with a driver or options'
 }
 
-/** A grant may open a file server or a plugin, but no directory of the host in which the deployer could plant links. */
+/**
+ * Checks a volume that an administrator has granted to a deployer. It may be on a file server or use a plugin, but must
+ * not be a host directory in which the deployer could plant symbolic links.
+ */
 function faultOfGranted(volume: EngineVolume, isReadOnly = false): string | undefined {
   const isHostDirectory = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
   return isHostDirectory && !isReadOnly ? 'as a writable directory of the host' : undefined

@@ -9,8 +9,8 @@ import type { EngineApi } from '../../engine/api.js'
 const reconnectBackoff = { firstMs: 100, maxMs: 5000 }
 
 /**
- * The events of dockerd that can change a container's state. Each run of a health check sends three others, which would
- * keep a full host from ever being idle.
+ * The dockerd events that can change a container's state. Skep subscribes only to these, because each health check
+ * causes three other events, which would keep skepd busy on a host with many containers.
  */
 const stateChanges = [
   'start',
@@ -109,7 +109,7 @@ export class ContainerEvents {
     let failures = 0
     for (;;) {
       try {
-        // An engine that starts after skepd has its kind only from its first response on.
+        // Ping first, because the filters depend on the kind of engine, which is unknown until it has responded.
         await this.#api.ping(signal)
         const events = await this.#api.events(this.#filters(), signal)
         failures = 0
@@ -128,7 +128,7 @@ export class ContainerEvents {
     }
   }
 
-  /** Podman has other names for its events, so it sends all. */
+  /** Does not filter Podman's events by action, because it has other names for them. */
   #filters(): ListFilters {
     if (this.#api.engine.kind === 'docker') return { type: ['container'], event: stateChanges }
     return { type: ['container'] }

@@ -12,9 +12,15 @@ const pause = { firstMs: 100, fractionOfAge: 0.1 }
 const pollsPerPause = 5
 /** Docker's default pause between the checks of a start period. */
 const startIntervalMs = 5000
-/** A `StartInterval` from this length on also delays the first check. Users set it for checks that must not run early. */
+/**
+ * A `StartInterval` of at least this length also delays the first check. Users set it for checks that must not run
+ * early.
+ */
 const delayingIntervalMs = 1000
-/** Failures are reported only from this age on. Most containers fail at first, and each report is a Raft write. */
+/**
+ * Failures are reported only once the container is this old. Most containers fail at first, and each report is a Raft
+ * write.
+ */
 const firstReportMs = 2000
 const maxOutputLength = 1000
 /** Matches checks such as `curl -f localhost || kill 1`, which would end a container that is only starting. */
@@ -76,7 +82,7 @@ export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSign
   return false
 }
 
-/** Returns how long it takes until Docker first checks a container, up to `maxPassedEarlyMs` after its start. */
+/** Returns the time until Docker first checks a container, up to `maxPassedEarlyMs` after its start. */
 export function untilFirstCheckMs(container: ContainerInspect, nowMs: number): number {
   const { intervalMs = 0, startPeriodMs = 0, startedMs = 0 } = planCheck(container, undefined) ?? {}
   const userIntervalMs = (container.Config.Healthcheck?.StartInterval ?? 0) / nanosPerMs
@@ -95,8 +101,8 @@ function getProbeCommand({ Config: { Healthcheck, Shell } }: ContainerInspect): 
 }
 
 /**
- * Whether the container has Traefik's labels. Such a Traefik waits for the engine's own health check, so the
- * predecessor must serve until then.
+ * Whether the container has Traefik's labels. A Traefik that reads those labels waits for the engine's own health
+ * check, so the predecessor must serve until then.
  */
 const isRoutedByEngine = ({ Config }: ContainerInspect) =>
   Object.keys(Config.Labels ?? {}).some((key) => key.startsWith('traefik.'))

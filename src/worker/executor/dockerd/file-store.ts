@@ -89,7 +89,10 @@ export class FileStore {
     for (const name of await readdir(this.#tmpfs.path)) if (!taskIds.has(name)) await this.remove(name)
   }
 
-  /** Returns an error that names the cause if the engine has refused a container because it misses one of the files. */
+  /**
+   * Returns an error that names the cause if the engine has refused a container because it cannot find one of the
+   * files.
+   */
   explain(refusal: Error): Error {
     if (!refusal.message.includes(this.#tmpfs.path)) return refusal
     return new TaskError(

@@ -11,7 +11,7 @@ import type { ContainerInspect } from '../../../client/responses.js'
 /** The unit of times in `/proc`, on every architecture that Docker supports. */
 const ticksPerSecond = 100
 
-/** When the host began to run, and whether it is about to stop. */
+/** Tells when the host booted, and whether it is shutting down. */
 export interface HostLife {
   /** Milliseconds since 1970. */
   bootedAtMs(): number
@@ -33,7 +33,7 @@ export const ranBeforeBoot = (life: HostLife, { State }: ContainerInspect): bool
 
 /**
  * Whether a container has exited because its engine or its host stopped. Its exit code cannot tell, because many
- * programs exit with 0 at their stop signal.
+ * applications exit with 0 at their stop signal.
  * @param sawEnd see `ContainerWatch.sawEnd`.
  * @throws {SwarmError} the engine's errors.
  */
@@ -53,7 +53,8 @@ export async function wasInterrupted(
 
 /**
  * Returns when dockerd started. Its API reveals that only through the default network, which each start creates again.
- * With `--bridge=none`, nothing shows that a container ended by itself, so the result is later than any container.
+ * With `--bridge=none` there is no such network. The result is then later than any container's exit, so the exit counts
+ * as an interruption.
  */
 async function engineStartMs(api: EngineApi, signal: AbortSignal): Promise<number> {
   const bridge = await tolerating([404], api.inspectNetwork('bridge', signal))

@@ -6,8 +6,8 @@ import { hostname } from 'node:os'
 export const ownerLabel = 'skep.owner'
 
 /**
- * Tells this daemon's containers from those of another skepd on the same engine. A node ID cannot do this, because it
- * changes with each join, and is lost with the data root.
+ * Distinguishes this daemon's containers from those of another skepd on the same engine. A node ID cannot do this,
+ * because it changes with each join, and is lost with the data root.
  */
 export class Owner {
   /** The value of `ownerLabel` for new containers. */

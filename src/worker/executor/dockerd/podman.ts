@@ -12,7 +12,7 @@ export function forPodman(body: ContainerCreateBody): ContainerCreateBody {
       'Podman takes no GPUs and no CDI devices over its Docker API: name their files in skep.devices, or place the service on nodes with Docker',
     )
   }
-  // Podman would give a variable without a value the one from its own process, which may be a password.
+  // Drop variables without a value. Podman would take the value from its own environment, where it may be a password.
   const adapted = { ...body, ...(body.Env && { Env: body.Env.filter((text) => text.includes('=')) }) }
   const [kind, ...command] = body.Healthcheck?.Test ?? []
   if (kind !== 'CMD' || command.length < 2 || command.every((part) => /^\S+$/.test(part))) return adapted

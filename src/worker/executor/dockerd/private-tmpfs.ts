@@ -53,8 +53,8 @@ export class PrivateTmpfs {
 
   async #mountNew(): Promise<void> {
     await mkdir(this.#mountPoint, { recursive: true, mode: 0o700 })
-    // Hide a file below the mount, in the directory's place. An engine that cannot see the mount then fails. Without
-    // the file, Podman would give the container an empty directory instead of its secret.
+    // Before mounting, create a file at the directory's path. An engine that cannot see the mount finds that file, and
+    // fails. Without the file, Podman would give the container an empty directory instead of its secret.
     await writeFile(this.path, '')
     const options = `mode=700,uid=${process.getuid?.() ?? 0}`
     const args = ['-t', 'tmpfs', '-o', options, 'tmpfs', this.#mountPoint]

@@ -114,10 +114,10 @@ function parseHost(server: string): string {
 /**
  * Gets registry credentials from a Docker credential helper.
  * Behaviour: docker/docker-credential-helpers client/client.go.
- * @param name the helper's name, such as `ecr-login` for the program `docker-credential-ecr-login`.
+ * @param name the helper's name, such as `ecr-login` for the executable `docker-credential-ecr-login`.
  * @param server the registry as Docker's CLI names it, such as `localhost:5000`.
  * @returns undefined if the helper has no credentials for that registry.
- * @throws {Error} that names the program and the reason why it failed.
+ * @throws {Error} that names the helper and the reason why it failed.
  */
 async function askCredentialHelper(
   env: Env,

@@ -14,7 +14,7 @@ const unshare = cFunction('int', 'unshare', 'int')
 const syscall = cFunction('long', 'syscall', 'long, long, const char *, long, void *, size_t')
 
 /**
- * Sets `nosymfollow` on mounts of another process, and on all mounts below them. Programs can still read and create
+ * Sets `nosymfollow` on mounts of another process, and on all mounts below them. Processes can still read and create
  * links there. Docker's API cannot set this flag. This thread then stays in the other process's mount namespace.
  * @throws {SystemCallError} EINVAL or ENOSYS before Linux 5.14.
  */

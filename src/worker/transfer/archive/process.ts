@@ -42,7 +42,10 @@ export async function unpackDirectory(archive: Readable, path: string, signal: A
   if (error !== undefined) throw error
 }
 
-/** Makes the kernel follow no link on these mounts of a process. @throws {SwarmError} if it cannot. */
+/**
+ * Sets `nosymfollow` on these mounts of a process, so that the kernel follows no symbolic links there. @throws
+ * {SwarmError} if it cannot.
+ */
 export async function stopFollowingLinks(
   pid: number,
   mountPoints: readonly string[],

@@ -7,7 +7,7 @@ import { followPath } from '../../engine/host-paths.js'
 import type { VolumeUser } from './engine-volumes.js'
 
 export interface ResolvedPath {
-  /** Has no links. */
+  /** The resolved path, without symbolic links. */
   readonly path: string
   /** A container that writes to a directory above the path. It can swap the path for a link at any time. */
   readonly writer: string | undefined
@@ -43,7 +43,7 @@ async function writableDirectories(containers: readonly VolumeUser[]) {
     .filter(({ directory }) => isAbsolute(directory) && directory !== '/')
   return Promise.all(
     mounts.map(async ({ writer, directory }) => {
-      // A dead file server blocks every call.
+      // Check the file system's type first, because any call on a dead file server blocks.
       const isLocal = keepsLocalData(findFileSystemType(directory, mountInfo))
       return { writer, directory: isLocal ? await realpath(directory).catch(() => directory) : directory }
     }),

@@ -84,7 +84,7 @@ export class DnsMonitor {
     }
   }
 
-  /** @throws on standby, so that skepd replaces a monitor to which another program has sent SIGHUP. */
+  /** @throws on standby, so that skepd replaces a monitor to which another process has sent SIGHUP. */
   async ping(): Promise<void> {
     if (this.#isStandingBy) throw new Error('the DNS monitor was told to stand by')
     await this.#tools.server.request({ type: 'ping' })

@@ -16,9 +16,9 @@ export interface Directory {
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * The names that a task resolves to its own addresses, by task ID. A program written for Compose may listen on the
-   * name of its service, which it cannot do on a virtual IP. Its health check may call that name, too, so a starting
-   * task of any service reaches itself while the service has no healthy task.
+   * The names that a task resolves to its own addresses, by task ID. An application written for Compose may listen on
+   * the name of its service, which it cannot do on a virtual IP. Its health check may call that name, too, so a
+   * starting task of any service reaches itself while the service has no healthy task.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }
@@ -52,7 +52,8 @@ function indexNames({ endpoints, services }: Zone): Omit<Directory, 'pointers'> 
     for (const name of names) {
       const named = started.filter((task) => hasAlias(task, name))
       push(addresses, `tasks.${name}`, ...named.flatMap((task) => task.addresses))
-      // The virtual IP would also lead to the tasks of a release without this alias.
+      // If only some tasks have this alias, as during an update, return their addresses. The virtual IP would lead to
+      // the others too.
       if (named.length < started.length) push(addresses, name, ...containerAddresses(named))
       else
         push(

@@ -94,7 +94,7 @@ export const errorResponse = ({ head }: DnsQuery, code: number): Buffer => encod
 
 /**
  * Builds a response with one record per value, and sets the truncated flag if they do not all fit in `limit` bytes. As
- * in Docker, the response omits the OPT record, which leaves room for one more address.
+ * in Docker, the response omits the OPT record, which leaves space for one more address.
  */
 export function recordsResponse({ head, type }: DnsQuery, values: readonly string[], limit: number): Buffer {
   const records: Buffer[] = []

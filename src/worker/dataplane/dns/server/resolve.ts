@@ -59,7 +59,10 @@ function pointer(zones: readonly Zone[], name: string): Resolution {
   return 'unknown'
 }
 
-/** A name of the client's own stack wins even while it has no containers, or `db` would lead to another stack's data. */
+/**
+ * Looks up a name, and prefers the client's own stack even while that service has no containers. Otherwise `db` could
+ * resolve to another stack's database.
+ */
 function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
   const own = search(filterOwnStack(zones, taskId), taskId, name)
   return own === 'unknown' ? search(zones, taskId, name) : own
