@@ -21,7 +21,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/^clusters\.backupTarget\.credentials$/, 'backup credentials'],
   [/^secrets\.spec\.Data$/, 'secrets'],
   [/^volumes\.spec\.Secrets\.(Key|Secret)$/, 'storage secrets'],
-  [/^(services|services\.(good|held)|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
+  [/^(services|services\.(good|slotReleases)|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
   [/^clusters\.(notify|heartbeat)\.url$/, 'webhook'],
   [/^configs\.spec\.Data$/, 'configs'],
   [/\.(ContainerSpec\.Env|PluginSpec\.env)$/, 'variables and options'],
@@ -31,7 +31,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
     'no secret',
   ],
   [/\.(order|acmeAccounts|backupTarget|formerBackupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
-  [/^services\.(outage\.answer\.url|errorAnswers\.url|workingUrls)$/, 'no secret'],
+  [/^services\.(outage\.response\.url|errorResponses\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],
   // Hashes of an image's name and owner.
   [/^localImages\.cacheKeys$/, 'no secret'],
