@@ -8,7 +8,7 @@ interface TimedTask {
   onHealthy(): void
 }
 
-/** Reports a task as healthy once it has run for its whole monitor period (`update_config.monitor`). */
+/** Reports a task as healthy once it has been ready for its whole monitor period (`TaskOrigin.monitorMs`). */
 export class HealthTimer {
   readonly #env: Env
   readonly #task: TimedTask

@@ -43,7 +43,7 @@ export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some((
  * even if the kernel must then fragment its VXLAN packets.
  */
 export function computeMtu(network: DataPathNetwork, underlay: Underlay): number {
-  // While encryption is being switched on or off, use the smaller MTU, which fits both paths.
+  // Use the tunnel's smaller MTU whenever the tunnel exists, which includes switching encryption on and off.
   const fitting =
     network.encrypted || hasTunnels(underlay.encryption)
       ? tunnelMtu(underlay) - vxlanOverhead[4]
