@@ -1,3 +1,5 @@
+// The RPCs of the backup feature. The leader decides what to save and when, and the node that has the data runs restic.
+
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { Time, WholeNumber } from '../../wire/bounds.js'
@@ -9,7 +11,7 @@ const Nothing = Type.Null()
 /** A snapshot's ID, or a prefix of it. restic prints only a prefix when it publishes a snapshot. */
 const SnapshotId = Type.String({ pattern: '^[0-9a-f]{8,64}$' })
 
-/** The result of `repositoryAccess`. */
+/** The location and secrets of a restic repository, and the image with restic. `repositoryAccess` builds this. */
 const repository = Type.Object({ url: Text, path: Text, password: Text, credentials: Text, image: Text })
 export type Repository = Spec<typeof repository>
 
@@ -20,13 +22,14 @@ const SnapshotSchema = Type.Object({
   pathCount: WholeNumber,
 })
 /**
- * The maximum number of snapshots in a reply. Even a backup per minute stays below it, because frequent jobs are pruned
- * more often.
+ * The maximum number of snapshots in a reply. Even a backup per minute stays below it, because the old snapshots of
+ * frequent backups are pruned more often.
  */
 export const maxSnapshots = 15_000
 
+/** A snapshot that restic has saved, but that nothing lists or restores until the `publish` call has verified it. */
 const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
-/** A call cancels an earlier call with the same `job`, whose leader may have died. */
+/** A node runs one call per `job`. A new call cancels the earlier one, which may come from a leader that has died. */
 const task = { job: Text, repository }
 const dataCopy = {
   ...task,
@@ -35,13 +38,13 @@ const dataCopy = {
   tags: Type.Array(Text),
 }
 
-/** `keys` are the `volumeKey`s of the data whose tasks must pause. */
+/** Freezes the tasks that mount the volumes or host paths in `keys` (see `volumeKey`), for at most `maxMs`. */
 const pause = Type.Object({ keys: Type.Array(Text), maxMs: WholeNumber })
 export type PauseRequest = Spec<typeof pause>
 
 /**
- * A lease lets a node's tasks use data with `skep.failover`. `key` is its `volumeKey`, and `delayMs` is the value of
- * that label.
+ * A lease lets a node's tasks use the data of a service with the label `skep.failover`. `key` names the volume or host
+ * path (see `volumeKey`), and `delayMs` is the value of that label.
  */
 export const LeasesSchema = Type.Array(
   Type.Object({ key: Type.String({ maxLength: 8192 }), delayMs: WholeNumber }),
@@ -54,7 +57,7 @@ const long = {
   timeoutMs: maxTransferMs,
   perPeer: 64,
 }
-/** The timeouts of quick calls. They still allow time to pull restic's image. */
+/** The limits of quick calls. The timeout still allows time to pull restic's image. */
 const short = { ...long, timeoutMs: 10 * 60_000 }
 
 /** Calls from managers to nodes about backups. `NodeBackups` describes each call. All are safe to retry. */
@@ -87,7 +90,10 @@ export const backupCalls = {
     name: 'save-volumes',
     request: Type.Object({
       ...dataCopy,
-      /** Set for the first copy of `mode=stop` and `mode=pause`. */
+      /**
+       * `skep.backup.mode=stop` and `pause` copy twice: first while the tasks run, then only the changes. Set for the
+       * first.
+       */
       isBase: Type.Boolean(),
       /** Set for the second copy: the time since the first one was requested. */
       baseAgeMs: Type.Optional(Type.Number({ minimum: 0 })),
@@ -146,7 +152,10 @@ export const backupCalls = {
   }),
 }
 
-/** A node reports the leases that it has saved, and that its watchdog enforces. The reply renews them. */
+/**
+ * A node reports the leases that it has saved to disk, and that its watchdog process enforces. The reply lists the
+ * leases that the leader grants or renews.
+ */
 export const renewLeasesCall = defineCall({
   name: 'renew-leases',
   callers: ['manager', 'worker'],

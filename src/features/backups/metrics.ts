@@ -2,7 +2,7 @@ import type { Collector } from '../../daemon/metrics/collector.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { findBackupFault, listBackupPlans } from './manager/plans.js'
 
-/** The last success of each backup. Every manager reports them. */
+/** Prometheus metrics: when each backup job last succeeded, and whether it is failing. Every manager reports them. */
 export const backupMetrics: Collector = (gauge) => {
   const success = gauge(
     'skep_backup_last_success_timestamp_seconds',

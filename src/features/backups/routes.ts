@@ -78,8 +78,8 @@ export function registerBackupRoutes(
     })
 
   /**
-   * Tests a target like `openTarget`, but writes nothing if this is a restored swarm and the original's backups are
-   * there.
+   * Tests a target like `openTarget`, but writes nothing if this is a restored swarm and the target has the original
+   * swarm's backups.
    */
   async function tryTarget(view: View, target: BackupTarget) {
     const query = {
@@ -92,7 +92,7 @@ export function registerBackupRoutes(
     return isOriginal ? { isEmpty: false } : openTarget(view, target)
   }
 
-  /** Tests the swarm's target with a change, and then stores it. */
+  /** Applies `change` to the swarm's backup target, tests the result, and then stores it. */
   async function renewTarget(
     access: FastifyRequest['access'],
     change: Partial<BackupTarget>,
@@ -272,8 +272,8 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     formatTime(parseSchedule({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
-  // The status reports a stale dump only when a backup fails. This list must show it earlier, because users read it
-  // before they delete data.
+  // `skep.backup.before` can dump a database only while the replica runs. `skep status` reports a stopped replica only
+  // when a backup fails. This list must show it earlier, because users read it before they delete data.
   const staleDump = (plan: BackupPlan) =>
     awaitsStart(view, plan) ? `${plan.id} does not run, so no dump has its latest writes` : undefined
   const buildState = (

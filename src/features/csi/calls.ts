@@ -35,8 +35,8 @@ const limits = {
 }
 
 /**
- * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` and `confirm` go to the node in question,
- * and all others to the leader's own node.
+ * Calls from the leader to a node's CSI plugin. All are safe to retry. `unmount` and `confirm` go to the node that may
+ * have the volume mounted, and all others to the leader's own node.
  */
 export const csiCalls = {
   create: defineNodeCall({ name: 'create-cluster-volume', request: volume, reply: VolumeInfoSchema, limits }),
@@ -47,8 +47,9 @@ export const csiCalls = {
   /** Fails if a task on that node may still be using the volume. */
   unmount: defineNodeCall({ name: 'unmount-cluster-volume', request: volume, reply: Nothing, limits }),
   /**
-   * Fails if a task other than `taskIds` may still be using the volume. If there are none, also unmounts it. Returns the
-   * plugin's ID for the node, or null if the node lacks the plugin.
+   * Asks a node whether it uses the volume, after a restore or recovery of the swarm has lost track of that. Fails if a
+   * task other than `taskIds` may still be using the volume. If no task uses it, also unmounts it. Returns the plugin's
+   * ID for the node, or null if the node lacks the plugin.
    */
   confirm: defineNodeCall({
     name: 'confirm-cluster-volume',

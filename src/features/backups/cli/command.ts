@@ -1,3 +1,5 @@
+// `skep backup` and its subcommands. The "target" is the place where restic stores the backups, such as an S3 bucket.
+
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { swarmJobId } from '../../../model/backups/backups.js'
@@ -74,7 +76,7 @@ recovery drill, because the original would then restore the drill's data.`,
     const client = connect()
     await call(client, 'POST /skep/v1/backups/take-over')
     await watchSwarm(client)
-    // The restored data gets its new backups now, which may stop services for a moment.
+    // The takeover starts a backup of the restored data, which may stop services for a moment. Wait for these backups.
     const { backups } = await call(client, 'GET /skep/v1/backups')
     const saving = backups.flatMap(({ lastRestore }) =>
       lastRestore?.recovery?.step === 'saving' ? lastRestore.id : [],

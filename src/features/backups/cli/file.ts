@@ -15,7 +15,7 @@ interface FileFlags {
   readonly stale: boolean
 }
 
-/** Writes a manager's backup into a new file, and verifies it. */
+/** `skep backup file`: downloads a manager's backup of the swarm's state into a new file, and verifies that file. */
 export async function backUpToFile(
   client: DaemonClient,
   { output, keyFile, stale }: FileFlags,

@@ -1,3 +1,5 @@
+// `skep swarm restore`: restores the swarm's state from a backup file, or from the place where restic stores backups.
+
 import { createReadStream } from 'node:fs'
 import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'

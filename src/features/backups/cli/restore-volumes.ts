@@ -1,3 +1,5 @@
+// `skep volume restore`: replaces the files of volumes and bind mounts with those from a backup.
+
 import { Command, Option } from 'commander'
 import { call } from '../../../routes/call.js'
 import { agrees } from '../../../cli/ask.js'
@@ -43,7 +45,7 @@ name. A service or a stack stands for all its data. The data of one replica is r
     process.exitCode = await (lost ? restoreLost(api, options) : restoreNamed(api, names, options))
   })
 
-/** The list of backups does not know about deleted volumes, so this must not claim that no data is lost. */
+/** The list of backups does not know about deleted volumes, so this message must not claim that no data is lost. */
 const nothingRestored = `Nothing was restored, because no service has its data on a lost node.
 'skep volume ls' also shows deleted volumes. To restore one, run 'skep volume restore NAME'.`
 
@@ -77,8 +79,8 @@ async function restoreNamed(
 }
 
 /**
- * Restores volumes of one replica. The leader does the work.
- * @param moveIds gets the ID of the restore.
+ * Asks the leader to restore volumes of one replica, and shows the progress. The restore runs as a volume move.
+ * @param moveIds the ID of that move is appended to this list.
  * @returns the exit code.
  */
 async function restore(
@@ -88,7 +90,8 @@ async function restore(
   moveIds: string[],
 ): Promise<number> {
   const request = { volumes: names, at, node, as, replica, replace }
-  // A restore that already runs has no plan. The next request follows it, or explains the conflict.
+  // The dry run lists the jobs, such as migrations, that ran after the backup. It fails with 409 if a restore is
+  // already running. The request below then follows that restore, or explains the conflict.
   const plan =
     process.stdin.isTTY && as === ''
       ? await tolerating([409], call(client, 'POST /skep/v1/backups/restore-volumes/plan', { json: request }))

@@ -4,13 +4,15 @@ import { isInTarget } from '../../../cli/volume/restore-lost.js'
 import { groupBy } from '../../../env/group-by.js'
 
 /**
- * Resolves names to volumes and paths, grouped by replica, because each snapshot belongs to one replica. If only some
- * of a service's or stack's data has a backup, it reports the rest and leaves it out.
- * @param replica the value of `--replica`. The result has its full name.
+ * Resolves the names of volumes, services and stacks to the volumes and host paths that have a backup. Groups them by
+ * replica, because each snapshot belongs to one replica. If only some of a service's or stack's data has a backup, it
+ * prints a warning and leaves the rest out.
+ * @param replica the value of `--replica`, such as `db.2`. The result has the full name, such as `shop_db.2`.
  */
 export async function findSavedData(api: Api, wanted: readonly string[], replica: string) {
   const { backups: recorded, savedNames } = await call(api, 'GET /skep/v1/backups')
   const found = await findData(api, wanted, savedNames)
+  // The swarm's records can lag behind the backup target, so look there for the names that they lack.
   const unrecorded = found.flat().filter((name) => !savedNames.includes(name))
   const backups: { readonly name: string; readonly saved: readonly string[] }[] = []
   for (const { name, volumes, saved, leftOut = [] } of recorded) {
@@ -27,7 +29,7 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
     for (const name of unsaved) console.error(`! ${name} has no backup, and is left out`)
     return data.filter((name) => !unsaved.includes(name))
   })
-  // A volume that replicas share goes to the replica that has the most of the wanted names.
+  // If several replicas share a volume, choose the replica whose backup has the most of the wanted names.
   const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
   const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
   const findReplica = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name

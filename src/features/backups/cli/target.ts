@@ -1,3 +1,5 @@
+// The flags that describe a backup target: the bucket, server or directory where restic stores the swarm's backups.
+
 import { readFileSync, rmSync } from 'node:fs'
 import { Option } from 'commander'
 import { call } from '../../../routes/call.js'

@@ -2,6 +2,7 @@ import { call } from '../../../routes/call.js'
 import type { PlanImage } from '../../../cli/host/images.js'
 import { systemImages } from '../../../model/images/system-images.js'
 
+/** Plans the step of an upgrade that switches backups to a newer restic image. Returns undefined if none is needed. */
 export const planResticImage: PlanImage = async (api, nextImage) => {
   const { image: current } = await call(api, 'GET /skep/v1/backups')
   const image = current && (await nextImage(systemImages.restic, current))

@@ -46,7 +46,10 @@ const pollMs = 50
 const beforeTimeoutMs = 3 * 3600_000
 /** The maximum wait for built images to reach the leader, and for a replica to start. */
 const maxWaitMs = 120_000
-/** How often the swarm's backup starts over after a deployment. Without a limit, it might never finish. */
+/**
+ * The maximum number of copies in one backup of the swarm. A deployment during a copy makes the backup start over, so
+ * without a limit it might never finish.
+ */
 const maxSwarmCopies = 3
 
 export interface BackupContext extends SuccessorContext {
@@ -70,7 +73,10 @@ export function releaseLocks(tx: Tx, jobId: string): void {
 }
 
 /**
- * One attempt of a backup job. It ends with its leader: the next leader releases its locks and starts a new attempt.
+ * One attempt of a backup job, run by the leader. The node with the data saves a draft snapshot, and publishes it once
+ * the copy is known to be consistent. To stop the tasks meanwhile, the attempt locks the records of their volumes:
+ * tasks do not run on locked data.
+ * After a leader change, the new leader releases the locks and starts a new attempt.
  */
 export class BackupAttempt {
   /** Whether this attempt has stopped or paused tasks. */
@@ -126,6 +132,7 @@ export class BackupAttempt {
     const { view } = this.#context.store
     if (awaitsBackupKey(view))
       throw new Error("the old backup key would reveal the swarm's new keys: finish 'skep keys rotate'")
+    // The swarm's backup includes the locally built images that services use, so wait until this node has them.
     const missing = () => listImagesToSave(view).filter(({ storedOn }) => !storedOn.includes(this.#nodeId))
     const args = { ...this.#task, swarmId: requireCluster(view).id, key: this.#target.key }
     for (let copies = 1; ; copies++) {
@@ -170,7 +177,7 @@ export class BackupAttempt {
     if (rules.mode === 'live') return first
     if (rules.mode === 'pause') return this.#saveCopies(plan, this.#signal, firstAtMs)
 
-    // A missing backup does less harm than a service that stays stopped.
+    // Check first that the tasks could start again. A missing backup does less harm than a service that stays stopped.
     const tasks = () =>
       this.#listUsingTasks(findCopiesToLock(store.view, copies, this.#nodeId)).filter(isRunning)
     const stop = { tasks, nodeId: this.#nodeId, refusal: 'could not start again after a stop' }
@@ -218,8 +225,8 @@ export class BackupAttempt {
   }
 
   /**
-   * Checks that the node has the data that the replica last wrote, and saves it as a draft.
-   * @param baseAtMs when the first copy began, in monotonic time, if this is the second one.
+   * Checks that the node has the data that the replica last wrote, and saves it as a draft snapshot.
+   * @param baseAtMs only for the second copy: when the first copy began, in monotonic time.
    */
   async #saveCopies(plan: DataPlan, signal: AbortSignal, baseAtMs?: number) {
     const { id, copies, rules } = plan
@@ -265,7 +272,8 @@ export class BackupAttempt {
       return this.#callee.call(backupCalls.savePaused, { ...args, ...age, pause }, options)
     })
     if (draft.bytes > 0) return draft
-    // The store forgets earlier backups when the target changes, so ask the repository.
+    // An empty snapshot must not become the newest if the last one has files. The store forgets earlier backups when
+    // the target changes, so ask the repository.
     const query = { repository: this.#task.repository, tag: replicaTag(id), paths: [] }
     const newest = (await this.#callee.call(backupCalls.list, query, { signal })).at(-1)
     if ((newest?.bytes ?? 0) === 0) return draft

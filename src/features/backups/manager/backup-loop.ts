@@ -39,14 +39,17 @@ const backupsPerCheck = 288
 const swarmEveryMs = 3600_000
 
 interface RunningAttempt {
-  /** The `fingerprintPlan` of the job when the attempt began. The attempt ends if that changes. */
+  /** The result of `fingerprintPlan` when the attempt began. The attempt is aborted if that result changes. */
   readonly basis: string
   readonly plan: BackupPlan
   /** Monotonic time. */
   readonly startedAtMs: number
 }
 
-/** Starts the backup jobs that are due, and records their results. */
+/**
+ * The leader's control loop that starts the backup jobs that are due, and records their results. A "plan" says what a
+ * job must save (see `plans.ts`), and the table `backups` has each job's state.
+ */
 export function createBackupLoop(
   obstaclesOn: BackupContext['obstaclesOn'],
   getCallee: BackupContext['getCallee'],
@@ -55,7 +58,10 @@ export function createBackupLoop(
   return ({ env, store, newQueue }) => {
     const context: BackupContext = { env, store, obstaclesOn, getCallee, ownNodeId }
     const queue = newQueue()
-    /** Retries the jobs whose record could not be updated. Even a job that cannot be planned must release its locks. */
+    /**
+     * Retries failed updates of job records, by job ID. It is separate from `queue`, because a job must release its
+     * locks even if planning it keeps failing.
+     */
     const records = newQueue()
     /** By job ID. */
     const attempts = new Map<string, RunningAttempt>()
@@ -139,6 +145,9 @@ export function createBackupLoop(
       return (plan.kind === 'data' ? plan.copies[0]?.nodeId : undefined) ?? ownNodeId
     }
 
+    /**
+     * Summarizes the conditions that a running attempt relies on, such as the backup target and the state of the node.
+     */
     function fingerprintPlan(plan: BackupPlan): string {
       const { view } = store
       const copies = plan.kind === 'data' ? plan.copies.map(({ id }) => id) : []
@@ -181,9 +190,10 @@ export function createBackupLoop(
           const job = tx.backups.get(id)
           const plan = plans.get(id)
           const isNeeded = getNeededPlanIds(tx).has(id)
+          // The record shows a run that this leader is not executing, as after a leader change. Start that run again.
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })
           if (job !== undefined && !isNeeded && !queue.errors.isSuspect(id)) retire(tx, id)
-          // A rebuild finds a replica's first backup only if the saved swarm has its service.
+          // A swarm that is restored later finds a replica's backups only if the saved state includes its service.
           if (plan?.kind === 'data' && job === undefined && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
           if (plan?.kind === 'swarm') followAccess(tx)
           if (plan === undefined || !isDue(ensureBackupJob(tx, plan), plan, tx)) return
@@ -208,7 +218,8 @@ export function createBackupLoop(
 }
 
 /**
- * Summarizes the state that a rebuilt swarm needs to use the newest data: the specs that wrote it, and its location.
+ * Summarizes the state that a restored swarm needs to use the newest data backups: the service specs that wrote the
+ * data, and the data's location. When the summary changes, the swarm's own backup is out of date.
  */
 function summarizeState(view: View): string {
   return JSON.stringify([
@@ -271,8 +282,8 @@ function isDue(
 }
 
 /**
- * Whether a node has reported missing restic packs. A node that lies only causes a check of a repository to which it
- * can write anyway.
+ * Whether a node has reported that restic's data files (packs) are missing. The report needs no proof: a node that lies
+ * only causes a check of a repository to which it can write anyway.
  */
 function hasLostPacks(error: unknown): boolean {
   return error instanceof Error && hasReason(error.cause, 'packs-lost')

@@ -47,7 +47,10 @@ export async function listSnapshots(
 }
 type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 
-/** Updates the table from the target as soon as data is missing, because remedies and failovers read only the table. */
+/**
+ * Control loop that lists the snapshots of lost data in the backup target, and corrects the table `backups`. Failovers
+ * and the advice of `skep status` read only that table. `isCatalogued` marks the data that has been looked up.
+ */
 export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
@@ -103,7 +106,7 @@ export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): Loop
               throw error
             }),
           )
-          // The end of the run then causes a tick, which starts the next one.
+          // Queue the key again, so that the end of this lookup causes a tick, which starts the next lookup.
           lookUps.add(copy.id)
         }
         const found = copies.flatMap(({ id, isCatalogued }) =>
@@ -136,8 +139,8 @@ function recordName(tx: Tx, job: JobName, name: string, isSaved: boolean): void 
 }
 
 /**
- * Records the snapshot that a failover would restore. Prefers an up-to-date record to the snapshots' timestamps, which
- * come from a node's clock.
+ * Records the snapshot that a failover would restore. If the job's record is up to date, it keeps the recorded
+ * snapshot, because the timestamps of snapshots come from a node's clock and may be wrong.
  */
 function recordNewest(tx: Tx, jobId: string, subject: string, usable: readonly Snapshot[]): void {
   const { last, dueSinceMs } = tx.backups.get(jobId) ?? {}

@@ -2,11 +2,11 @@ import { mayStartTransfer } from '../../../manager/transfer/fair-queue.js'
 import { overlaps, parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { BackupPlan } from './plans.js'
 
-/** Decides which backups may run concurrently. */
+/** Decides which backup jobs may run concurrently. */
 
 /** A job that has run for this long counts as slow, and no longer keeps other jobs from starting. */
 const slowMs = 60_000
-/** A frequent job waits for each running job at most this part of its period (one sixth), so that it misses no run. */
+/** Each running job delays a frequent job by at most its period divided by this number, so that it misses no run. */
 const waitsPerPeriod = 6
 /** Limits one stack's concurrent jobs on a node, so that it cannot use up the node's memory or calls. */
 const maxPerStack = 8
@@ -41,7 +41,10 @@ export function mayStartJob(
   )
 }
 
-/** Names the queue whose concurrency limit applies to a job: that of its data's node, or one on the leader. */
+/**
+ * Names the queue whose concurrency limit applies to a job. Data backups have one queue per node. The swarm's backup
+ * and the repository checks, which run on the leader, have one each.
+ */
 const getQueueName = (plan: BackupPlan) =>
   plan.kind === 'data' ? `node ${plan.copies[0]?.nodeId}` : plan.kind
 

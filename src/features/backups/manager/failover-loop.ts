@@ -26,10 +26,12 @@ import { listRestoreAttempts, createRestore } from './writes.js'
 const recheckMs = 5000
 const preflightEveryMs = 30_000
 const retryMs = 60_000
-/** The status shows a host as alive if it has responded within this time. */
+/** `skep status` says that the host of a down node is alive if it has responded to a probe within this time. */
 const aliveMs = 10_000
 
-/** One period in which a node is down. Times are this leader's monotonic ones, so no clock step shortens a wait. */
+/**
+ * One period in which a node is down. Times come from this leader's monotonic clock, so no clock step shortens a wait.
+ */
 interface Outage {
   /** The node's `status.sinceMs`. */
   readonly id: number | undefined
@@ -40,14 +42,16 @@ interface Outage {
 }
 
 /**
- * The maximum number of nodes that get a preflight check. The others are assumed to fit, and a restore checks its
- * target anyway.
+ * The maximum number of nodes that `preflightCandidates` checks for one replica. The others are assumed to fit, because
+ * a restore checks its destination anyway.
  */
 const maxPreflights = 16
 
 /**
- * Control loop for `skep.failover`. It keeps replicas ready to fail over, and starts a restore once their node has been
- * down for the label's delay.
+ * Control loop for the label `skep.failover`. Once a replica's node has been down for the label's delay, the loop
+ * restores the replica's last backup on another node.
+ * While the node is up, the loop prepares for that. It checks that another node could take the replica, and offers the
+ * node a lease on the data. A node stops the tasks when it cannot renew its lease, so two tasks never write at once.
  */
 export function createFailoverLoop(manager: ManagerContext): LoopFactory {
   return ({ newQueue }) => {
@@ -142,7 +146,7 @@ export function createFailoverLoop(manager: ManagerContext): LoopFactory {
         queue.addAfter(wholeCluster, dueAtMs - nowMs)
         return undefined
       }
-      // A leader may have died between a backup and its record.
+      // Wait until the backups have been listed, because an earlier leader may have died before recording the newest.
       if (plan.copies.some((copy) => awaitsCatalogue(view, copy)))
         return 'the leader cannot list its backups yet, so check the backup target'
       try {

@@ -26,12 +26,16 @@ import {
 } from './failover.js'
 import { isRebuilding } from './plans.js'
 
-/** A replica that cannot fail over becomes a problem only after this time. Another node may just be rebooting. */
+/** A replica that cannot fail over causes only a warning for this long, because another node may just be rebooting. */
 const toleratedMs = 10 * 60_000
 
+/** The ID of the problem that tells the user that a failover has lost the writes since the last backup. */
 export const lostWritesId = ({ id }: VolumeMove): string => problemId('failover', id)
 
-/** Finds the failovers that have happened, are due or are refused, and warns of those that would be refused. */
+/**
+ * Reports on failovers for `skep status`: those that have happened, are due or are refused, and the replicas that could
+ * not fail over if their node were lost now.
+ */
 export function findFailoverProblems({ view, nowMs }: ProblemFacts): Required<Findings> {
   const findings = listFailoverPlans(view).map((plan) => readinessFindings(view, plan, nowMs))
   return {

@@ -11,7 +11,11 @@ import type { View } from '../../../store/store.js'
 import { listBackupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
 import { listRestoreAttempts, listFittingNodes } from './writes.js'
 
-/** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
+/**
+ * The rules of the label `skep.failover`, which restores a replica's last backup on another node when its node is lost.
+ * These functions say whether a replica may fail over, and if not, why. `../DESIGN.md` shows why the rules allow no
+ * second writer.
+ */
 
 /** A backup is too old if this many later runs were due before the node went down. */
 const maxMissedRuns = 3
@@ -118,8 +122,8 @@ function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
 }
 
 /**
- * Says why a replica could not fail over if its node were lost now. It then gets no lease, because an expired lease
- * would stop it without a replacement.
+ * Says why a replica could not fail over if its node were lost now. Such a replica gets no lease on its data: a node
+ * stops the tasks when a lease expires, and no replacement would start.
  * @param nowMs cluster time.
  */
 export function explainWhyNoFailover(view: View, plan: FailoverPlan, nowMs: number): string | undefined {

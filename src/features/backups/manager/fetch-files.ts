@@ -4,7 +4,10 @@ import { backupCalls } from '../calls.js'
 import { requireTarget } from './plans.js'
 import { withProgress } from './progress.js'
 
-/** The part of a restore that reads the backup. The core's volume move does the rest. */
+/**
+ * Makes a node download one volume or path from a snapshot. A restore is a volume move whose files come from a backup,
+ * so the code for volume moves does everything else.
+ */
 export const fetchFiles: FetchFiles = async (
   { env, view, callee, options },
   { moveId, name, path, snapshot },

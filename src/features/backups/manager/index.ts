@@ -15,6 +15,7 @@ import { findBackupProblems, findGrowthWarnings, findResticWarnings } from './pr
 import { restoreLoop } from './restore-loop.js'
 import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 
+/** The manager's side of backups: its control loops, RPC handlers, store writes and findings for `skep status`. */
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
     createBackupLoop(listNodeObstacles, manager.getCallee, manager.nodeId),

@@ -1,3 +1,6 @@
+// The backup feature's share of `skep keys rotate`. With a new key, backups go to a new subdirectory of the backup
+// target. The earlier backups stay readable with the old key.
+
 import { posix } from 'node:path'
 import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
 import { repositoryAccess, swarmJobId, swarmRepository, withNewKey } from '../../../model/backups/backups.js'
@@ -10,6 +13,7 @@ import { backupCalls } from '../calls.js'
 import { listBackupPlans, isRebuilding, rebuildingText } from './plans.js'
 import { writeBackupTarget } from './writes.js'
 
+/** Describes the backup key for the rotation's report: why its step is not finished, and what the user must do. */
 const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) => {
   if (target === undefined) return undefined
   const { last, failure, run, isRequested } = view.backups.get(swarmJobId) ?? {}
@@ -55,7 +59,7 @@ function rekeyedTarget(view: View, key: string | undefined) {
 async function createRepository(view: View, key: string | undefined, ownNode: Callee): Promise<void> {
   const target = rekeyedTarget(view, key)
   if (target === undefined) return
-  // A container cannot mount a directory that does not exist yet, so it gets the parent.
+  // A container cannot mount a directory that does not exist yet, so restic's container mounts the parent.
   const url = posix.dirname(target.url)
   const directory = posix.basename(target.url)
   const repository = {

@@ -1,4 +1,6 @@
-// The leader grants the leases of `skep.failover`, and records when they have expired.
+// The leader's side of the leases of `skep.failover`. A node's tasks may use such data only while the leader renews a
+// lease on it. Once the lease has expired, the old tasks have stopped, and the data can be restored on another node. A
+// "copy" is the record of one volume or host path on one node.
 import { isDeepStrictEqual } from 'node:util'
 import { findReplicaService, listTasksUsing } from '../../../manager/data/copies.js'
 import { isDownOrRemoved, isLeased } from '../../../manager/data/leases.js'
@@ -39,7 +41,8 @@ export function wantedLeases(
 /**
  * Renews a node's leases, and records which of them it enforces. Call it after a read barrier, so that each renewal
  * precedes the commit that marks the node as down.
- * @throws {SwarmError} Unavailable while the node is down, or a restore that assumes so is running.
+ * @param secured the leases that the node has saved to disk and given to its watchdog.
+ * @throws {SwarmError} Unavailable while the node is down, or while a restore that assumes it is down is running.
  */
 export async function renewLeases(
   store: Store,
@@ -80,7 +83,10 @@ export async function renewLeases(
 /** Marks a lease as expired once its node has been down or removed for the whole delay, by this leader's own clock. */
 export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
   const copies = newQueue()
-  /** By copy ID: when this leader first saw its node lost, in monotonic time, and that node's `status.sinceMs`. */
+  /**
+   * By copy ID: when this leader first saw that the copy's node was down or removed, in monotonic time, and that node's
+   * `status.sinceMs`.
+   */
   const losses = new Map<string, { readonly seenAtMs: number; readonly sinceMs: number | undefined }>()
   const note = (some: readonly LocalVolume[]) => {
     for (const copy of some) {
@@ -121,8 +127,8 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
 }
 
 /**
- * Whether the user has removed `skep.failover`. A user who knows that the host is off can skip the lease's wait that
- * way.
+ * Whether the user has removed the label `skep.failover` from all services that hold the lease. A user who knows that
+ * the host is off can do that to restore the data without waiting for the lease to expire.
  */
 function isWaived(view: View, { holders }: DataLease): boolean {
   const services = holders.flatMap((replica) => findReplicaService(view, replica) ?? [])

@@ -1,3 +1,7 @@
+// Derives the backup jobs that the swarm needs from the services' labels. A "plan" says what one job does and when: it
+// saves a replica's data, saves the swarm's state, or checks a restic repository. A "copy" (`LocalVolume`) is the
+// record of one volume or host path on one node.
+
 import { groupBy } from '../../../env/group-by.js'
 import {
   awaitsCatalogue,
@@ -75,8 +79,9 @@ export type BackupPlan = JobName & { readonly schedule: string } & (
 export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
 
 /**
- * Identifies the directories that a plan saves, and whether its mode gives a consistent copy. A restore changes the
- * result, so a failover cannot bring back data that a user has replaced.
+ * Identifies the directories that a plan saves, and whether its mode gives a consistent copy. A failover uses only a
+ * snapshot with the current subject. A restore changes the subject, so a failover cannot bring back data that a user
+ * has replaced.
  */
 export function getBackupSubject({ copies, rules }: DataPlan): string {
   const directories = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
@@ -131,8 +136,8 @@ export function findMount(
 
 /**
  * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subdirectories that tasks mount.
- * @throws {SwarmError} FailedPrecondition if a task writes to a subdirectory that has no record, so that no lock stops
- *   it, and is not declared as scratch.
+ * @throws {SwarmError} FailedPrecondition if a task writes to a subdirectory that is neither recorded as data nor
+ * listed in `skep.scratch`. Without a record to lock, Skep cannot stop that task.
  */
 export function findCopiesToLock(
   view: View,
@@ -198,8 +203,8 @@ export function listAwaitedRestores(view: View, plan: BackupPlan): readonly Loca
 }
 
 /**
- * Whether the swarm was restored, and has not taken over its backup target. It only reads the target until then,
- * because this may be a recovery drill.
+ * Whether the swarm was restored from a backup, and `skep backup take-over` has not run yet. Until then the swarm only
+ * reads its backup target, because this may be a recovery drill while the original swarm still runs.
  */
 export function isRebuilding(view: View): boolean {
   return getCluster(view)?.awaitsTakeOver === true
@@ -275,8 +280,8 @@ export function listPossibleJobs(view: View, copy: LocalVolume): readonly JobNam
 }
 
 /**
- * Finds the job under which the target has a volume or path, if it has any backup of it.
- * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several have their own copy.
+ * Finds the job whose snapshots may contain a volume or host path.
+ * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several replicas have their own copy.
  */
 export function findBackup(view: View, name: string, replica: string): JobName {
   const key = volumeKey(parseVolumeName(name))

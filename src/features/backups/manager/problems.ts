@@ -1,3 +1,5 @@
+// The problems and warnings about backups that `skep status` shows.
+
 import { skipFailing } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
 import { explainUnconfirmed } from '../../../manager/data/choose.js'
@@ -122,7 +124,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
     {
       id: problemId('backup', id, job?.dueSinceMs),
       topic: problemId('backup', id),
-      // A stopped replica writes nothing new, so this gets a kind whose acknowledgement does not expire.
+      // A stopped replica writes nothing new. So use the kind `no-backup`, which a user can acknowledge permanently.
       kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       remedies: [remedy],

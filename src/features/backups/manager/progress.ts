@@ -8,7 +8,10 @@ const progressEveryMs = 2000
 /** How many progress polls may fail. A long copy must survive a short fault, but not hang on a dead connection. */
 const maxMissedReports = 10
 
-/** Waits for a long call about `job`, and reports its progress meanwhile. It fails if the node no longer runs it. */
+/**
+ * Waits for a long RPC that runs restic for `job`. Meanwhile it polls the node for the progress, and passes that to
+ * `report`. Fails if the node is unreachable for several polls, or no longer runs the job.
+ */
 export async function withProgress<T>(
   { env, callee, job, signal }: { env: Env; callee: Callee; job: string; signal: AbortSignal },
   call: Promise<T>,

@@ -1,4 +1,6 @@
-// Decides which services to restart, and which jobs to run again, after a restore. `restore-loop.ts` takes the steps.
+// Decides which services to restart, and which jobs to run again, after a volume restore. For example: wait for the
+// restored database, run its migration job again, and then restart the web server that crashed meanwhile.
+// `restore-loop.ts` takes the steps. A "server" here is a service that is meant to keep running, unlike a job.
 import { isMissing, isRestorable, findReplicaService } from '../../../manager/data/copies.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { computeServiceState } from '../../../manager/orchestrator/index.js'
@@ -41,8 +43,8 @@ interface Facts extends RestoreRecovery, VolumeRestore {
 }
 
 /**
- * Returns what a restored replica's application needs next, or undefined once it is up. The jobs whose work the
- * snapshot lacks, and the servers that are still down, start once each, in the order of `depends_on`.
+ * Returns the next step that a restored replica's application needs, or undefined once it is up. The jobs whose work
+ * the snapshot lacks, and the servers that are still down, start once each, in the order of `depends_on`.
  */
 export function planNextStep(facts: Facts): NextStep | undefined {
   const { view, replica = '', snapshot, rerunsJobs } = facts
@@ -73,7 +75,7 @@ export function planNextStep(facts: Facts): NextStep | undefined {
   return undefined
 }
 
-/** @param owner the service whose replica was restored. Its other replicas do not count. */
+/** @param owner the service whose replica was restored. Only the restored replica of that service counts. */
 function planServer(facts: Facts, service: Service, owner: Service, hasJobs: boolean): NextStep | undefined {
   const { view, replica = '', nowMs } = facts
   const down = tasksLeftDown(facts, service)
@@ -86,7 +88,7 @@ function planServer(facts: Facts, service: Service, owner: Service, hasJobs: boo
   const isUp = (task: Task) => isDesired(task) && isServing(task) && nowMs - statusTimeMs(task) >= steadyMs
   if (tasks.some(isUp)) return undefined
 
-  // Nobody waits for a server that is not meant to run, except the jobs that need the restored database.
+  // Do not wait for a server that is not meant to run, unless it is the restored one and jobs need it.
   const last = listLastTasks(view, service).filter((task) => tasks.includes(task))
   const isIdle = last.every((task) => hasCompleted(task) && !isDesired(task))
   if (isIdle && !(isOwner && hasJobs)) return undefined
@@ -143,7 +145,10 @@ function startOrder(view: View, service: Service, seen = new Set<Service>()): re
   return [...needed.flatMap((other) => startOrder(view, other, seen)), service]
 }
 
-/** Lists the services that share a replica's data, and have all their other data. The restore has stopped them too. */
+/**
+ * Lists the services that share a replica's data, so that the restore has stopped them too. Leaves out those that
+ * cannot start, because other data of theirs is missing.
+ */
 function listSharingServices(view: View, replica: string): readonly Service[] {
   return view.localVolumes
     .by('replica', replica)

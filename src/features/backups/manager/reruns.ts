@@ -22,7 +22,7 @@ type Snapshot = VolumeRestore['snapshot']
 
 const suffix = 'after-restore'
 
-/** Lists the services of a replica's stack, or only its own if it has none. */
+/** Lists the services of a replica's stack, or only the replica's service if that is in no stack. */
 export function listStackServices(view: View, replica: string): readonly Service[] {
   const owner = findReplicaService(view, replica)
   if (owner === undefined) return []
@@ -46,7 +46,7 @@ export function listLastTasks(view: View, service: Service): readonly Task[] {
   return last
 }
 
-/** Lists the jobs that a replica's stack waits for, and that have finished after a snapshot. */
+/** Lists the jobs in a replica's stack that other services depend on, and that have finished after a snapshot. */
 export function listJobsUndoneBy(view: View, replica: string, snapshot: Snapshot): readonly Service[] {
   return listStackServices(view, replica).filter((job) => {
     if (job.cron !== undefined || !isAwaited(view, job, 'completed')) return false
@@ -57,7 +57,7 @@ export function listJobsUndoneBy(view: View, replica: string, snapshot: Snapshot
   })
 }
 
-/** Whether a job has done all its work in tasks from `sinceMs` or later. Both times are cluster time. */
+/** Whether a job has completed, counting only tasks created at `sinceMs` or later. Both times are cluster time. */
 export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: number): boolean {
   const done = listLastTasks(view, job).filter(
     (task) => hasCompleted(task) && createdClusterMs(task) >= sinceMs,
@@ -78,8 +78,9 @@ export function removeRerunJob(tx: Tx, job: Service): void {
 }
 
 /**
- * Runs the release of a job that last worked, and changes no spec. If the job has a later release, a one-off job with
- * `newId` stands in for it. Otherwise the old release's success would be mistaken for that of the new one.
+ * Runs a job again, in the last version (release) that succeeded, without changing its spec. If a newer version has
+ * been deployed since, a one-off job with the ID `newId` runs the old one. Otherwise its success would be mistaken for
+ * that of the new version, and would start the services that wait for it.
  * @throws {SwarmError} as `addService` and `ControlPart.admitService`.
  */
 export function rerun(tx: Tx, job: Service, newId: string, parts: readonly ControlPart[]): void {

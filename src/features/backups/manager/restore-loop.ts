@@ -20,7 +20,11 @@ import { skipForDump } from './restored-dumps.js'
 
 const recheckMs = 500
 
-/** Control loop for restores. It cancels one whose old node has returned, and runs the recovery after the volume move. */
+/**
+ * Control loop for volume restores. A restore is a volume move whose files come from a backup. While the move runs,
+ * this loop cancels it if the lost node returns. Afterwards the loop runs the "recovery": it brings the application up
+ * again (see `recovery.ts`), and then requests a new backup.
+ */
 export function restoreLoop(
   parts: readonly ControlPart[],
   { env, store: { view }, newQueue }: LoopContext,
@@ -60,7 +64,10 @@ export function restoreLoop(
   }
 }
 
-/** Postpones a backup to its next scheduled time, if it has failed or has been waiting for the restore. */
+/**
+ * Postpones a backup that has failed or has been waiting for the restore. Its `skep.backup.before` command could
+ * overwrite a database dump that was just restored.
+ */
 function postponeBackup(tx: Tx, id: string, { state, recovery }: VolumeMove): void {
   if (state !== 'installing' && recovery?.step !== 'starting') return
   const { isRequested, failure } = tx.backups.get(id) ?? {}
@@ -81,8 +88,8 @@ function giveWay(tx: Tx, move: VolumeMove): void {
 }
 
 /**
- * Whether a restore keeps waiting for a target node that is down. Only a user's restore does, and not if it has fetched
- * nothing yet or would block a failover.
+ * Whether a restore keeps waiting for a destination node that is down. A failover never waits. A user's restore waits,
+ * unless it has fetched nothing yet, or its waiting would block a failover.
  */
 function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
   if (move.failover || move.state === 'checking') return false

@@ -1,5 +1,6 @@
-// Protects a restored dump. The next `skep.backup.before` would overwrite it, and Skep cannot see whether the user has
-// loaded it yet.
+// Protects a restored database dump. The label `skep.backup.before` names a command, such as pg_dump, that runs before
+// each backup. After a restore, that command would overwrite the restored dump, and Skep cannot see whether the user
+// has loaded the dump yet. So scheduled backups pause until the user requests one.
 import { hasRestoredDump } from '../../../manager/data/leases.js'
 import type { VolumeMove } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -15,7 +16,7 @@ export function keepsDump(view: View, plan: BackupPlan): boolean {
     .some((move) => restoresPlan(move) && hasRestoredDump(view, plan.id, move))
 }
 
-/** Fails a job's due run without a retry, so that the status reports it. */
+/** Marks a job's due run as failed, without a retry, so that `skep status` reports the skipped backup. */
 export function skipForDump(tx: Tx, id: string): void {
   const { failure, dueSinceMs = tx.clusterMs } = tx.backups.get(id) ?? {}
   const error = 'skep.backup.before could overwrite a restored dump: load that first'

@@ -10,8 +10,8 @@ import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
 
 /**
- * Asks the nodes whether they still have data that counts as lost, before a restore replaces it. Its host may have
- * joined again as a new node.
+ * Checks that data which counts as lost is really gone, before a restore replaces it with an older backup. It asks all
+ * nodes for the files, because the data's host may have joined the swarm again as a new node.
  * @param restore `atMs` is the time of the backup.
  * @throws {SwarmError} FailedPrecondition if a node still has the files, or may have them and does not respond.
  */
@@ -39,8 +39,9 @@ export async function mustBeLost(
 }
 
 /**
- * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their marker is
- * older than the backup, because markers are renewed only every few minutes.
+ * Says why lost data must not be restored yet: a node may still have its files. Skep keeps a marker with each data
+ * directory, which says when it was last in use. Files count even if their marker is older than the backup, because
+ * markers are renewed only every few minutes.
  */
 function findObstacle(view: View, copy: LocalVolume, responses: readonly SearchResponse[]) {
   const mayBeItsHost = ({ node }: SearchResponse) =>

@@ -1,3 +1,6 @@
+// The store transactions behind the backup commands: set the backup target, request a backup, and begin a restore. A
+// restore is recorded as a volume move whose files come from a snapshot.
+
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import type { WriteArgs } from '../../../manager/control/interface.js'
@@ -52,6 +55,10 @@ import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 type RestoreArgs = WriteArgs<'restoreVolume'>
 type TargetArgs = WriteArgs<'setBackupTarget'>
 
+/**
+ * Sets or removes the backup target. `former` has the keys that `skep keys rotate` has replaced, which are still needed
+ * to read older backups.
+ */
 export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: TargetArgs): void {
   const { id: swarmId, backupTarget: before, formerBackupTarget } = requireCluster(tx)
   const rotated = before?.former ? { url: before.url, former: before.former } : formerBackupTarget
@@ -63,7 +70,7 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
     target?.former ?? (rotated?.url === target?.url ? rotated : isCopy ? before : undefined)?.former
   tx.update('clusters', swarmId, {
     backupTarget: target && { ...target, ...(former && { former }), setAtMs: tx.nowMs },
-    // The swarm may have the only copy of those keys.
+    // Keep the earlier keys even if the new target does not need them, because the swarm may have their only copy.
     formerBackupTarget: former ? undefined : rotated,
   })
   // The recorded successes belong to the former target, even if this one has older backups.
@@ -76,6 +83,7 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
   if (target !== undefined) requestBackup(tx, swarmPlan)
 }
 
+/** Lets a restored swarm write to its backup target (`skep backup take-over`). */
 function takeOver(tx: Tx): void {
   checkTakeOver(tx)
   tx.update('clusters', requireCluster(tx).id, { awaitsTakeOver: undefined })
@@ -222,7 +230,7 @@ function checkWholeReplica(
   const need = `${replica} needs all its data on ${getHostname(target)}`
   const saved = left.flatMap((copy) => (isRestorable(view, replica, copy) ? copy.source : []))
   if (saved.length > 0) throw wrongState(`${need}: also name ${saved.join(' ')}`)
-  // Lost data without a backup keeps its record. So the task waits until a user gives that data up.
+  // Lost data without a backup is no obstacle. It keeps its record, so the task waits until a user gives that data up.
   const intact = left.find((copy) => !isMissing(view, copy))
   if (intact !== undefined)
     throw errorWithRemedies(

@@ -1,3 +1,6 @@
+// The watchdog is a small process beside skepd that enforces deadlines even if skepd dies. Each deadline is an "alarm":
+// it unpauses the containers that a backup has paused, or kills those whose failover lease has expired.
+
 import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
 import { Shape } from '../../../model/validation/shape.js'
@@ -11,13 +14,13 @@ const AlarmSchema = Type.Object({
 })
 export type Alarm = Spec<typeof AlarmSchema>
 
-/** Alarms by name. Null removes one. */
+/** Alarms by name. In a change request, null removes the alarm with that name. */
 export const alarmsShape = new Shape(Type.Record(Type.String(), Type.Union([AlarmSchema, Type.Null()])))
 export type NamedAlarms = Readonly<Record<string, Alarm | null>>
 
 /**
- * Changes the alarms of this node's watchdog, which keeps their deadlines even if skepd is dead or suspended.
- * @returns all its alarms. A reboot leaves none.
+ * Changes the alarms of this node's watchdog.
+ * @returns all alarms that the watchdog has now. It has none after a reboot.
  */
 export type Watchdog = (changes: NamedAlarms) => Promise<NamedAlarms>
 

@@ -1,3 +1,6 @@
+// Runs restic in a temporary helper container that mounts the data to save or restore. The container idles, and each
+// restic command is an exec in it.
+
 import { open, readFile, readlink, stat } from 'node:fs/promises'
 import { withDeadline } from '../../../env/deadline.js'
 import { newId } from '../../../env/id.js'
@@ -20,13 +23,14 @@ import { EngineVolumes, helperLabel } from '../../../worker/transfer/volumes/eng
 /** Runs a command, and resolves with its exit code. */
 export type RunCommand = (command: readonly string[], options: CommandOptions) => Promise<number>
 
+/** The mounts and the memory that restic's container needs for one call. */
 export interface ResticNeeds {
   /**
-   * Mounts whose files a task can change, or that come from a stack's repository. restic must follow no symlink in
-   * them.
+   * Mounts whose files are untrusted, because a task can change them or they are restored from a stack's repository.
+   * restic must follow no symlink in them.
    */
   readonly taskMounts?: readonly EngineMount[]
-  /** Files of skepd. */
+  /** Mounts of skepd's own files, which are trusted. */
   readonly ownMounts?: readonly EngineMount[]
   /** Set if restic reads only snapshots, which takes little memory. */
   readonly onlyLists?: true
@@ -74,6 +78,9 @@ const sshScript = `cd /root/.ssh && umask 077 && echo "$SSH_KEY" >key && echo "$
  */
 export function resticContainers({ env, engine }: PartHost): ResticSandbox {
   const api = new EngineApi(engine)
+  /**
+   * A random ID in the label of this process's containers. Containers with another ID are leftovers, and are removed.
+   */
   let owner: string | undefined
 
   /**
@@ -175,8 +182,9 @@ function buildContainerSpec(
 }
 
 /**
- * Confines restic to the files of tasks. restic opens files by path, and a task can replace any directory with a
- * symlink meanwhile. Such a link could expose restic's environment, its SSH key, its cache or the backup target.
+ * The functions below confine restic to the files of tasks. restic opens files by path, and a task can replace any
+ * directory with a symlink meanwhile. Such a link could expose restic's environment, its SSH key, its cache or the
+ * backup target.
  */
 
 /**
@@ -201,7 +209,7 @@ export async function resolveMounts(
 }
 
 /**
- * Checks that a running container has got the mounts of `resolveMounts`, and makes the kernel follow no link on them.
+ * Checks that a running container really has the mounts that `resolveMounts` returned, and sets `nosymfollow` on them.
  * @throws {SwarmError} FailedPrecondition.
  */
 export async function sealMounts(

@@ -9,8 +9,9 @@ const races = [
 const harmless = [
   // The file is gone.
   /: no such file or directory"\},"during":"archival",/,
+  // The file's content is saved anyway.
   /^can not obtain extended attribute /,
-  // The scan only feeds the progress.
+  // restic's scan only estimates the total size for the progress display.
   /"\},"during":"scan",/,
   // The repository had lost data, and restic has stored it again.
   /(storing the file again|run `repair index` to try to repair it)"\},"during":"archival",/,

@@ -2,7 +2,7 @@ import { DockerClient, tolerating } from '../../../client/client.js'
 import { containerShape } from '../../../client/responses.js'
 import type { ApiTransport } from '../../../client/transport.js'
 
-/** Pauses containers. Its methods throw the errors of `DockerClient`. */
+/** Pauses and unpauses containers for `skep.backup.mode=pause`. Its methods throw the errors of `DockerClient`. */
 export interface Freezer {
   /** Whether the container can write: it exists, runs, and is not paused. */
   isActive(containerId: string): Promise<boolean>

@@ -16,6 +16,10 @@ interface HostTools {
   readonly watchdog?: Watchdog
 }
 
+/**
+ * The worker's side of backups. It handles the leader's calls. Its `gate` makes the agent wait before it starts or
+ * stops a task whose data is paused for a backup, and before it starts a task whose failover lease is not valid.
+ */
 export function backupsOnWorker(context: WorkerContext, tools: HostTools = {}): WorkerPart {
   const { sandbox, freezer = engineFreezer(context.engine), watchdog = processWatchdog(context) } = tools
   const pauses = new Pauses(context, freezer, watchdog)

@@ -126,11 +126,14 @@ export class Leases {
     else if (granted.length > 0 || !isWatched) this.#queue.addAfter(renewal, renewEveryMs)
   }
 
-  /** Replaces the leases. @returns whether the watchdog knows them. */
+  /**
+   * Replaces the active leases, with their timers and alarms. @returns whether the watchdog has accepted the alarms.
+   */
   async #activate(leases: readonly ActiveLease[]): Promise<boolean> {
     const { env, tasks } = this.#context
     const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
-    // The data may have failed over to another node, and the assignments that say so may not have arrived yet.
+    // The data of an expired lease may have failed over to another node, and this node may not have heard of that yet.
+    // So the tasks that were waiting for the lease must not start.
     const expiredKeys = ended.filter((lease) => !this.#isValid(lease)).map(({ key }) => key)
     for (const user of listDataUsers(tasks(), expiredKeys))
       if (user.status.state < TaskState.Running) user.stop(expiredText)

@@ -36,7 +36,10 @@ function buildMount({ type, source }: VolumeName, Target: string, ReadOnly: bool
   }
 }
 
-/** Handles the calls about backups. The leader decides what counts as a backup, so this class keeps no records. */
+/**
+ * Handles the leader's backup calls on a node, by running restic in a helper container. The leader records the results,
+ * so this class stores nothing.
+ */
 export class NodeBackups {
   readonly #env: IoEnv
   readonly #host: PartHost
@@ -210,7 +213,10 @@ export class NodeBackups {
     })
   }
 
-  /** Restores a volume or path into the staging volume of a move. A second attempt keeps the files of the first. */
+  /**
+   * Restores a volume or path into a staging volume, which the volume move later puts in place of the old data. A
+   * second attempt reuses the files of the first.
+   */
   async #fetch(volumes: NodeVolumes, args: BackupArgs<'fetch'>, signal: AbortSignal) {
     let bytes = 0
     await volumes.fill(args, signal, async (staging, anySignal) => {
@@ -223,6 +229,7 @@ export class NodeBackups {
     return { bytes }
   }
 
+  /** Runs `work` with restic in a new container. Aborts the running call of the same `job`, if there is one. */
   async #with<T>(
     { repository, job }: { readonly repository: Repository; readonly job?: string },
     needs: ResticNeeds,

@@ -24,7 +24,11 @@ const maxWaitMs = 120_000
 const watchdogDelayMs = 1000
 const disturbedText = 'a container was unpaused or stopped during the copy'
 
-/** Freezes tasks for `skep.backup.mode=pause`. No fault of a manager, the bucket or skepd leaves them frozen. */
+/**
+ * Pauses the containers that use some data while a backup copies it (`skep.backup.mode=pause`). No fault of a manager,
+ * the backup target or skepd leaves them paused: each pause has a time limit, which a separate watchdog process
+ * enforces if skepd cannot.
+ */
 export class Pauses {
   readonly #context: WorkerContext
   readonly #freezer: Freezer

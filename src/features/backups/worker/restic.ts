@@ -1,3 +1,5 @@
+// A wrapper around the restic command line: it builds the arguments, and parses the output and the errors.
+
 import { posix } from 'node:path'
 import Type, { type Static } from 'typebox'
 import { getRepositoryUrl } from '../../../model/backups/backups.js'
@@ -32,15 +34,19 @@ const listPacksScript = `restic check --no-lock --with-cache 2>&1 | {
   done
   exit 1
 }`
-/** restic retries a request for 15 minutes, with growing pauses. Skep gives up at a pause of this many seconds. */
+/**
+ * restic retries a failed request for 15 minutes, with growing pauses. Skep gives up once a pause has this many
+ * seconds.
+ */
 const backoffLimitsS = { brief: 2, usual: 20 } as const
 
 /**
- * Each node that has saved a stack's data can write to its repository, so restic's output is hostile. These limits are
- * in characters: of a line or a snapshot, of a list of snapshots, and of each error that a message quotes.
+ * restic's output is untrusted, because each node that has saved a stack's data can write to that repository. These
+ * limits are in characters: `part` for one line or snapshot, `list` for a list of snapshots, and `error` for each error
+ * that a message quotes.
  */
 const maxChars = { part: 64 * 1024, list: 24 * 2 ** 20, error: 500 } as const
-/** restic prints all snapshots in one line. Each begins like this, and no JSON string can contain it. */
+/** restic prints all snapshots in one line. Each snapshot begins with this text, which no JSON string can contain. */
 const snapshotStart = '{"time":'
 const cleaningRemedy = 'see "If a repository is refused" in docs/reference/backups.md'
 const damageRemedy = 'see "If the target loses files" in docs/reference/backups.md'
@@ -95,7 +101,10 @@ interface ResticOptions {
   /** The separator between the parts of the output. Default: a newline. */
   readonly separator?: string
   readonly onOutput?: (part: string) => void
-  /** Gets each error line, and returns whether it is harmless. Only such lines may precede the code `incomplete`. */
+  /**
+   * Gets each error line, and returns whether it is harmless. If all lines are, the exit code `incomplete` is a
+   * success.
+   */
   readonly isHarmless?: (line: string) => boolean
   /** A shell script that runs in place of the plain command. */
   readonly script?: string
@@ -172,8 +181,10 @@ export class Restic {
   }
 
   /**
-   * Begins a `save`, and resolves when restic has opened and locked the repository. It reads no file until `proceed`.
-   * Between these steps, restic reads its lists of exclusions. They are two pipes here, so it waits at each.
+   * Begins a `save`, and resolves when restic has opened and locked the repository. restic then reads no file until
+   * `proceed` is called, so that the tasks need not be paused during its slow start.
+   * This works because restic reads its exclude files between these two steps. Here they are named pipes, so restic
+   * blocks on each until we write to it.
    */
   async prepareSave(paths: readonly string[], tags: readonly string[]) {
     const script = async (line: string) => {
@@ -221,8 +232,9 @@ export class Restic {
   }
 
   /**
-   * Makes the next `save` read all files that were written since `sinceMs`, which must precede a `flush`. restic skips a
-   * file whose times are the same, but only the first write to a page of a memory map changes them.
+   * Touches all files that were written since `sinceMs`, so that the next `save` reads them again. restic skips a file
+   * whose timestamps are unchanged, but with mmap only the first write to a clean page changes them. So a `flush`,
+   * which makes all pages clean, must have run after `sinceMs`.
    */
   async markChanged(paths: readonly string[], sinceMs: number): Promise<void> {
     // `find` may compare whole seconds.

@@ -7,7 +7,8 @@ import type { ResticSandbox } from './container.js'
 import { NodeBackups } from './node-backups.js'
 
 /**
- * Restores and unlocks the target's newest backup of a swarm up to `atMs`, with its built images.
+ * `skep swarm restore --from`: fetches the newest backup of a swarm up to `atMs` from the backup target, with its
+ * locally built images. Then restores this node as its manager, and unlocks it.
  * @throws {SwarmError} as `Node.restore` does, also if the target cannot be read.
  */
 export async function restoreSwarm(

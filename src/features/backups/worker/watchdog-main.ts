@@ -1,7 +1,8 @@
 /**
- * The watchdog: `watchdog-main.js ENGINE_SOCKET`, in the swarm's directory. It ends pauses and expired leases if skepd
- * cannot. A client sends changes to the alarms, and gets the full list back. It exits when its socket is deleted, or
- * after a while without alarms.
+ * The watchdog process: `watchdog-main.js ENGINE_SOCKET`, run in the swarm's directory. If skepd hangs or dies, the
+ * watchdog unpauses the containers that a backup has paused, and kills those whose failover lease has expired.
+ * skepd sends it these deadlines (alarms) as JSON over a Unix socket, and gets the full list back. The watchdog exits
+ * when its socket is deleted, or after a while without alarms.
  */
 import { once } from 'node:events'
 import { lstatSync, rmSync } from 'node:fs'
@@ -19,7 +20,9 @@ const checkEveryMs = 1000
 const maxRequestChars = 256 * 1024
 const idleMs = 10 * 60_000
 
-/** Kills the processes in a container's cgroup. This needs no engine, because containers can outlive theirs. */
+/**
+ * Kills the processes in a container's cgroup. It bypasses the engine, because containers can outlive a dead engine.
+ */
 async function kill(containerId: string): Promise<void> {
   const cgroup = new RegExp(`/(docker-|libpod-)?${containerId}`)
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {

@@ -13,10 +13,15 @@ import { alarmsShape, watchdogSocket, type NamedAlarms, type Watchdog } from './
 const program = fileURLToPath(new URL('./watchdog-main.js', import.meta.url))
 const timeoutMs = 5000
 
-/** The monotonic clock that all processes of a host share. With it, a delayed message postpones no alarm. */
+/**
+ * The monotonic clock that all processes of a host share. Alarms use it, so that a delayed message cannot postpone one.
+ */
 export const hostMonotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
-/** Returns the client of `watchdog-main.ts`. It starts that process when it is needed. */
+/**
+ * Returns a client of the watchdog (`watchdog-main.ts`), the process that enforces deadlines if skepd dies. The client
+ * starts that process when it is needed, and converts times between skepd's clock and the host's.
+ */
 export function processWatchdog({ env, engine, swarmDirectory }: PartHost): Watchdog {
   const requests = new SerialQueue()
   const offsetMs = hostMonotonicMs() - env.monotonicMs()

@@ -33,7 +33,7 @@ export function createCsiLoop(access: CsiAccess): LoopFactory {
      */
     const delays = newQueue()
 
-    /** Returns the unblocked step that has failed least often. */
+    /** Returns the volume's next step: among those that no timer delays, the one that has failed least often. */
     function nextStep(volume: Volume): CsiStep | undefined {
       const isDelayed = (key: string | undefined) => key !== undefined && delays.isWaiting(key)
       const failures = (step: CsiStep) => delays.failures(delayKey(volume, step))

@@ -7,7 +7,7 @@ import type { View } from '../../../store/schema.js'
 
 /**
  * Finds the cluster volumes that their plugin cannot create or delete. The user's command has already returned, so only
- * the status can report that.
+ * `skep status` can report that.
  */
 export function findClusterVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
@@ -23,7 +23,10 @@ export function findClusterVolumeProblems(view: View): readonly Problem[] {
   })
 }
 
-/** Finds the cluster volumes that no task may mount, because a restore or recovery has lost track of them. */
+/**
+ * Finds the cluster volumes that no task may mount, because the swarm was restored from a backup or has recovered from
+ * a lost quorum, and no longer knows which nodes use them.
+ */
 export function findUnconfirmedVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
     const { Name, Availability } = volume.spec
