@@ -101,7 +101,7 @@ export function editDetails(
   }
 }
 
-/** Reads the details that a node or a daemon has sent. Ignores what this build does not know. */
+/** Reads the details that a node or a daemon has sent. Ignores fields and reasons that this build does not know. */
 export function parseDetails(json: unknown): ErrorDetails {
   const sent = new Map<string, unknown>(Object.entries(json ?? {}))
   const reason = errorReasons.find((known) => known === sent.get('reason'))
@@ -150,14 +150,16 @@ export function notFound(kind: string, name: string, message = `${kind} ${name} 
   return new SwarmError('NotFound', message, { details: { kind, name } })
 }
 
-/** Creates the error for a bad spec. It has the prefix of `clusterError`, because in Docker, swarmkit finds it. */
+/**
+ * Creates the error for a bad spec. It has the prefix of `clusterError`, as in Docker, where swarmkit validates specs.
+ */
 export function badSpec(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
 /**
- * Like `badSpec`, for one field. The message begins with Docker's name of a struct, such as `ContainerSpec`. The details
- * have the text without it, so that a client can name the key in its user's Compose file instead.
+ * Like `badSpec`, for one field. The message begins with Docker's name of a struct, such as `ContainerSpec`.
+ * `details.text` omits that name, so that a client can name the key in its user's Compose file instead.
  */
 export function badField(field: string, struct: string, text: string): SwarmError {
   return clusterError('InvalidArgument', `${struct}: ${text}`, { details: { field, text } })
@@ -188,7 +190,10 @@ export function hasReason(error: unknown, reason: ErrorReason): boolean {
   return error instanceof SwarmError && error.details.reason === reason
 }
 
-/** The refusal of a request whose precondition no longer holds. @param parameter the one that has the precondition. */
+/**
+ * Creates the error for a request whose precondition no longer holds.
+ * @param parameter the name of the query parameter that states the precondition.
+ */
 export function outdatedError(kind: string, name: string, parameter: string, since: string): SwarmError {
   return new SwarmError('Aborted', `${kind} ${name} has changed since ${since}`, {
     details: { reason: 'outdated', kind, name, parameter },

@@ -33,7 +33,7 @@ export interface Backend {
   readonly daemon: DaemonFacts
   /** The path of the script that translates Compose models. */
   readonly translatorScript: string
-  /** Returns why this manager's port for users is closed, although the swarm asks for it. */
+  /** Returns why this manager's TLS port for users is closed, although the swarm has `skep.access.listen`. */
   readonly userPortProblem?: () => string | undefined
   /** Runs the `skep doctor` checks on this node. Never rejects. */
   readonly examine: () => Promise<readonly Finding[]>
@@ -95,10 +95,17 @@ export interface SwarmBackend {
   getCallee(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean
-  /** Call it before a request that may free the disk. True if the manager now runs on the last part of the ballast. */
+  /**
+   * Lets a manager that has paused on a full disk resume, by releasing the last of its reserved disk space (the
+   * ballast). Call it before a request that may free disk space. Returns true if the manager now runs on that reserve.
+   */
   resumeForRemoval?(): Promise<boolean>
-  /** On a full disk, waits for removed services' containers to go. @throws {SwarmError} Unavailable if some stay. */
+  /**
+   * On a full disk, waits until the containers of removed services are deleted. @throws {SwarmError} Unavailable if
+   * some stay.
+   */
   finishRemoval?(): Promise<void>
+  /** The node's services for its parts. A part is the piece of an optional feature that runs on a node or a manager. */
   readonly partHost: PartHost
   /** Empty outside a cluster. */
   readonly workerParts: readonly WorkerPart[]

@@ -1,3 +1,5 @@
+// The client side of the routes: typed calls to skepd, derived from the same route definitions as the server.
+
 import type { Static, TSchema } from 'typebox'
 import type { DaemonClient } from '../client/daemon-client.js'
 import type { EngineStream } from '../client/transport.js'

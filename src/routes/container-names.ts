@@ -33,8 +33,9 @@ export interface KnownTask {
 export interface NamedTask extends KnownTask, ComposeName {}
 
 /**
- * Translates the names that Compose gives to containers into the names of tasks. The engine knows only the latter,
- * because a task's container exists beside its predecessor and its successor.
+ * Lets clients address a task's container by the name that Compose would give it, such as `db` or `shop-db-1`. The
+ * engine knows only the task's name (`shop_db.1.ID`), because during an update the old and the new container exist side
+ * by side, and cannot share a name. The task that a Compose name currently refers to is called its owner.
  */
 export class ContainerNames {
   readonly #backend: Pick<Backend, 'engine' | 'swarm'>
@@ -45,8 +46,8 @@ export class ContainerNames {
 
   /**
    * Returns the name of the task that has this Compose name. Any other reference is returned unchanged.
-   * @param removes whether the request removes or renames the container. It then means Compose's stopped container, if
-   *   that still has the name.
+   * @param removes whether the request removes or renames the container. The name then refers to the stopped container
+   * that Compose has left behind, if that still has the name.
    * @throws {SwarmError} FailedPrecondition if several services have the name.
    */
   async resolve(access: RequestAccess, reference: string, { removes = false } = {}): Promise<string> {
@@ -96,9 +97,10 @@ export class ContainerNames {
   }
 
   /**
-   * Refuses a name for a standalone container, as the engine would if the task had it. That keeps `docker compose up`
-   * from starting a second copy of a service.
-   * @param project the new container's Compose project. Services of other nodes and of deployers count only in it.
+   * Refuses to give a standalone container the Compose name of a task, as the engine would refuse a name that is in
+   * use. That keeps `docker compose up` from starting a second copy of a service.
+   * @param project the new container's Compose project. Services on other nodes, and services of deployers, reserve
+   * their names only within the same project.
    * @throws {SwarmError} AlreadyExists.
    */
   mustBeFree(access: RequestAccess, name: string, project?: string): void {
@@ -144,8 +146,9 @@ export class ContainerNames {
   }
 
   /**
-   * Returns, by task ID, those of this node's tasks to which their Compose name leads.
-   * @param isWanted saves work. The engine compares each wanted name with all its containers.
+   * Returns this node's tasks that own their Compose name, by task ID.
+   * @param isWanted limits the result to save work, because the engine compares each wanted name with all its
+   * containers.
    */
   async listOwners(isWanted: (owner: NamedTask) => boolean): Promise<ReadonlyMap<string, NamedTask>> {
     const owners: NamedTask[] = []
@@ -172,8 +175,9 @@ export class ContainerNames {
   }
 
   /**
-   * Returns those of the tasks' names that a container of the engine has. That container takes precedence, unless
-   * Compose has left it behind for the same service: `docker start db` must not run it on the task's data.
+   * Returns the Compose names among `owners` that are also the real name of a container in the engine. That container
+   * takes precedence, unless Compose has left it behind for the same service: `docker start db` must not run it on the
+   * task's data.
    */
   async #findShadowed(owners: readonly NamedTask[], countsLeftovers: boolean): Promise<ReadonlySet<string>> {
     const shadowed = new Set<string>()
@@ -207,7 +211,7 @@ function addNames(tasks: Iterable<KnownTask>): readonly NamedTask[] {
 }
 
 function findInStore(view: View, name: string): readonly NamedTask[] {
-  // The label has the default name of the first replica only.
+  // The service's label holds only the first replica's default name (`shop-db-1`), so compare without the number.
   const withoutNumber = (text: string) => text.replace(/-\d+$/, '')
   const wanted = withoutNumber(name)
   const tasks: KnownTask[] = []
@@ -222,8 +226,9 @@ function findInStore(view: View, name: string): readonly NamedTask[] {
 }
 
 /**
- * Returns the current task of each service that has a claim to a name. A service that restarts keeps its claim, so that
- * a script never reaches staging in place of production.
+ * Returns the current task of each service that competes for a name. More than one result means that the name is
+ * ambiguous. A service still competes while its task restarts. Otherwise the name could briefly lead to another
+ * service, and a script could reach staging in place of production.
  * @param namesakes tasks with the same name.
  */
 function chooseOwners(namesakes: readonly NamedTask[]): readonly NamedTask[] {
@@ -246,6 +251,7 @@ export function chooseCurrent<T extends KnownTask>(tasks: readonly T[]): T | und
   )[0]
 }
 
+/** Orders tasks for `chooseCurrent`. The lowest rank wins. */
 function rank({ task, status }: KnownTask): number {
   if (isRunning({ status })) return isDesired(task) && !isCandidate(task) ? 0 : 1
   if (status.state === TaskState.Starting) return 2

@@ -1,3 +1,7 @@
+// The terms of the API's access control: the roles of users, the identity of a caller, and grants. A deployer is a user
+// with the role `deploy`, who is confined to certain stacks. A grant, such as `port=443`, lets a deployer's stack use
+// something outside the stack.
+
 import { SwarmError } from '../errors.js'
 import type { ServiceSpec } from '../spec/index.js'
 
@@ -25,7 +29,7 @@ export const loginCallerName = (login: string): string => `login=${login}`
 export const isHostCaller = (name: string): boolean =>
   name === localCallerName || name.startsWith(loginCallerName(''))
 
-/** The service label that tells nodes that a deployer wrote the spec. */
+/** The service label that tells nodes that a deployer wrote the spec. Nodes then check its volumes and images. */
 export const confinedLabel = 'skep.confined'
 
 export function confined<S extends ServiceSpec>(spec: S): S {
@@ -61,7 +65,7 @@ export function isForbiddenGrant(grant: string): boolean {
 
 /**
  * Whether a normalised path overlaps a directory with the engine's sockets, the kernel's files or other stacks' data.
- * Even a read-only mount of those is unsafe.
+ * Even a read-only mount of such a directory is unsafe.
  */
 function isSystemPath(path: string): boolean {
   return systemDirectories.some(
@@ -73,7 +77,7 @@ const systemDirectories = ['/dev', '/proc', '/run', '/sys', '/var/run'].concat(
   ['containerd', 'containers', 'docker', 'skep'].map((name) => `/var/lib/${name}`),
 )
 
-/** Parses the value of a valid grant `mount`. */
+/** Parses the value of a valid `mount` grant, such as `web:/srv/media:ro`. */
 export function parseMountGrant(value: string) {
   const [service = '', path = ''] = value.split(':')
   return { service, path }

@@ -4,7 +4,10 @@ interface LastBackup {
   readonly hasBackupFailed?: boolean | undefined
 }
 
-/** Says what would be left of a volume after its deletion, such as `last good backup 2027-01-04T03:00:00Z`. */
+/**
+ * Describes a volume's last backup, so that a user knows what would survive its deletion. Example: `last good backup
+ * 2027-01-04T03:00:00Z`.
+ */
 export function describeLastBackup(
   { lastBackupAt, hasBackupFailed }: LastBackup,
   formatTime = (time: string) => time,

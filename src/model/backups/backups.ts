@@ -16,7 +16,11 @@ import type { ServiceSpec } from '../spec/index.js'
 import { formatTime } from '../text/time.js'
 import { errorWithRemedies, option } from '../problems/remedies.js'
 
-/** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
+/**
+ * The names, settings and secrets of backups. Skep runs restic to save data to one target, such as an S3 bucket. The
+ * target holds a restic repository for each stack, one for each service outside a stack, and one for the swarm's own
+ * state. Each repository's password is derived from the target's key. See `src/features/backups/DESIGN.md`.
+ */
 
 export const backupLabel = 'skep.backup'
 export const defaultResticImage = followedImage(systemImages.restic)
@@ -38,7 +42,7 @@ export interface BackupRules {
   readonly failoverMs: number | undefined
 }
 
-/** Clients wait during a pause, so it must end before they give up. */
+/** The service's clients wait while it is paused, so a pause must end before they time out. */
 const defaultMaxStopMs = { live: 0, pause: 10_000, stop: 600_000 } as const
 
 /**
@@ -73,7 +77,7 @@ export function savesMount({ Labels }: ServiceSpec, { target }: Pick<LocalMount,
   return paths.includes('all') || paths.includes(target)
 }
 
-/** Whether a replica mounts a volume or path, and `skep.backup.paths` leaves it out. */
+/** Whether a replica mounts a volume or path, and `skep.backup.paths` excludes that mount from backups. */
 export function isLeftOut(service: Service | undefined, replica: string, volume: VolumeName): boolean {
   if (service === undefined) return false
   const identity = buildReplicaIdentity(service, parseSlot(replica) ?? 0)
@@ -88,7 +92,8 @@ export function getRepository(service: string, stack: string | undefined): strin
 }
 
 /**
- * Returns the settings that open one repository. Its password reveals neither the key nor other passwords.
+ * Returns the settings that open one repository. The repository's password reveals neither the target's key nor the
+ * passwords of other repositories.
  * @param generation selects one of the target's keys, counted from 0 for the oldest. Default: the current key.
  */
 export function repositoryAccess(target: BackupTarget, path: string, generation = Infinity) {
@@ -107,7 +112,7 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
 
 /**
  * Returns restic's name for a repository. A REST server allows two levels of directories, and may need one for the
- * user. So dots join Skep's own directories there, as in `key-3fa2b1c4.stacks.shop`.
+ * user. For a REST server, Skep therefore joins its own directory names with dots, as in `key-3fa2b1c4.stacks.shop`.
  */
 export function getRepositoryUrl({ url, path }: { readonly url: string; readonly path: string }): string {
   if (!url.startsWith('rest:')) return `${url}/${path}`
@@ -117,8 +122,8 @@ export function getRepositoryUrl({ url, path }: { readonly url: string; readonly
 }
 
 /**
- * Gives a target another key, and a subdirectory for new repositories. A new password for the old ones would not
- * protect later backups, because restic keeps a repository's master key.
+ * Gives a target another key, and a subdirectory for new repositories. Changing the password of the old repositories
+ * would not protect later backups, because restic never changes a repository's master key.
  */
 export function withNewKey({ former = [], ...target }: BackupTarget, key: string): BackupTarget {
   // The repositories of the first key are directly in the target. Those of each later key are in a subdirectory.
@@ -155,14 +160,14 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
   )`the newest backup is dated in the future (${formatTime(snapshot.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
 }
 
-/** These tags select the snapshots of one job. */
+/** Together, the restic tags `swarmTag` and `replicaTag` select the snapshots of one backup job. */
 export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
 export const replicaTag = (jobId: string): string => `replica=${jobId}`
 /** Returns the restic tag of the snapshots that a replica's failover may restore. @param subject see `getBackupSubject`. */
 export const subjectTag = (subject: string): string =>
   `subject=${createHash('sha256').update(subject).digest('hex').slice(0, 12)}`
 
-/** Go's HTTP client reads these. */
+/** The proxy variables that Go's HTTP client, and therefore restic, reads. */
 const proxyNames = /^(HTTPS?|NO)_PROXY$/
 
 /** Settings of an AWS profile that Skep ignores: they only tune AWS's own tools, or repeat the target's URL. */
@@ -201,7 +206,10 @@ function parseSettings(
   )
 }
 
-/** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
+/**
+ * Parses the credentials of a target that is reached over HTTP (S3 or a REST server). A cloud instance with a role, or
+ * an open server, needs no login.
+ */
 function parseHttpSettings(text: string, allowed: RegExp, login: readonly string[]): string[] {
   const variables = parseSettings(text, [allowed, proxyNames], login)
   const counts = login.map((name) => variables.filter((variable) => variable.startsWith(`${name}=`)).length)

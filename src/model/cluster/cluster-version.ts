@@ -13,7 +13,10 @@ import type { Node, TableName } from '../objects.js'
 /** The highest cluster version that this build supports. */
 export const latestClusterVersion: number = 1
 
-/** The additions of a cluster version. The swarm refuses each part until it has that version. */
+/**
+ * A feature that a cluster version has added. The swarm refuses its tables, writes and labels until the cluster version
+ * has reached `since`.
+ */
 export interface FeatureGate {
   readonly since: number
   /** Names the feature in the error "… needs cluster version 2". */

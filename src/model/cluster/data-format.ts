@@ -1,8 +1,9 @@
 import { latestClusterVersion } from './cluster-version.js'
 
 /**
- * Builds of different epochs share no data, no backups and no swarm. All lower epochs belong to development builds.
- * Never raise it, because no swarm could upgrade. Raise `latestClusterVersion` instead.
+ * The generation of Skep's data formats and protocols. Builds of different epochs cannot read each other's data or
+ * backups, and cannot be in one swarm. All lower epochs belong to development builds. Never raise the epoch, because no
+ * existing swarm could upgrade. Raise `latestClusterVersion` instead.
  */
 export const epoch = 6
 
@@ -14,8 +15,8 @@ export function epochProblem(nodeEpoch = 0): string | undefined {
 
 /**
  * Explains why this build cannot read a data root or a backup, and what to do. Undefined if it can.
- * @param clusterVersion the highest one that the writer supported. A node that has reported a cluster version must not
- * go back to a skepd that lacks it.
+ * @param clusterVersion the highest cluster version that the skepd which wrote the data supported. A node that has
+ * reported a cluster version must not go back to a skepd that lacks it.
  */
 export function formatProblem(dataEpoch: number, clusterVersion = 1): string | undefined {
   if (dataEpoch < epoch)

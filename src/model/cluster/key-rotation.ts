@@ -24,6 +24,7 @@ export type KeyKind = (typeof keyKinds)[number]
 export const rotationSteps = ['root', 'swarm', 'managers', 'backups', 'finish'] as const
 export type RotationStep = (typeof rotationSteps)[number]
 
+/** The progress of a run of `skep keys rotate`, which replaces the swarm's keys step by step. */
 export interface KeyRotation {
   readonly startedAtMs: number
   /** The last step that was committed. */

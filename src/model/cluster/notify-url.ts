@@ -6,9 +6,10 @@ import type { SwarmSpec } from '../spec/index.js'
 const hiddenPath = '/(hidden)'
 
 /**
- * Moves the URLs of `skep.notify` and its heartbeat out of a swarm's spec, because anyone who knows them can post to
- * the chat or fake a heartbeat. The label keeps only the host. If a client sends that shortened label back, the stored
- * URL stays. A new URL gets notifications for all current problems.
+ * Moves the webhook URLs in the labels `skep.notify` and `skep.notify.heartbeat` out of a swarm's spec, into fields
+ * that clients cannot read. The URLs are secrets, because anyone who knows them can post to the chat or fake a
+ * heartbeat. The label keeps only the host. If a client sends that shortened label back, the stored URL stays. A new
+ * URL gets notifications for all current problems.
  * @throws {SwarmError} InvalidArgument. The message does not repeat the URL, because it goes into the audit log.
  */
 export function withHiddenUrl(

@@ -3,8 +3,8 @@ import type { Node } from '../objects.js'
 import { argv } from '../text/shell.js'
 
 /**
- * The swarm label that lets simulated and real nodes share a swarm. The default is `refuse`, because a simulated node
- * reports tasks as running that do not exist.
+ * The swarm label that lets simulated and real nodes share a swarm. A simulated node only pretends to run containers.
+ * The default is `refuse`, because such a node would report a real service's tasks as running.
  */
 const simulatedNodesLabel = 'skep.simulated-nodes'
 export const allowSimulatedCommand = argv('skep label', `${simulatedNodesLabel}=allow`)

@@ -25,7 +25,7 @@ import {
 /**
  * Expands a template in the syntax of Go's text/template. This function is pure.
  * @param name the template's name in error messages.
- * @param steps may be shared with other templates.
+ * @param steps the budget of work, which may be shared with other templates.
  * @throws {TemplateError} with Go's message. A missing field or map key is an error.
  */
 export function expandTemplate(
@@ -57,7 +57,7 @@ interface Variable {
 
 type Jump = 'break' | 'continue' | undefined
 
-/** Behaviour: go text/template/exec.go. */
+/** Walks a parsed template and builds its output. Behaviour: go text/template/exec.go. */
 class Evaluator {
   /** The name of the template that is being expanded, for error messages. */
   #name: string
@@ -299,7 +299,7 @@ class Evaluator {
       args.push(value)
     }
     for (const value of piped) args.push(this.#checked(value, parameters[args.length] ?? rest))
-    // `index` only looks a key up in a map, however large that is.
+    // `index` only looks up one key, so it is not charged for the size of the map.
     const read = name === 'index' && typeof args[0] !== 'string' ? args.slice(1) : args
     for (const value of read) this.#steps.chargeCharacters(estimateLength(value))
     try {

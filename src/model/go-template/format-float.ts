@@ -79,6 +79,7 @@ function rounded(value: number, count: number): Decimal {
 
 /** Returns value × 10^places, rounded half to even. */
 function scaled(value: number, places: number): bigint {
+  // Take the IEEE 754 double apart, so that value = mantissa × 2^shift, and bigints can round it exactly.
   const bits = new DataView(new ArrayBuffer(8))
   bits.setFloat64(0, value)
   const exponent = bits.getUint16(0) >> 4

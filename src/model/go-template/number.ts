@@ -6,7 +6,7 @@ const integer =
   /^([+-]?)(0[xX](?:_?[\da-fA-F])+|0[bB](?:_?[01])+|0[oO](?:_?[0-7])+|0(?:_?[0-7])*|[1-9](?:_?\d)*)$/
 const hexFloat = /^([+-]?)0[xX]([\da-fA-F]*)\.?([\da-fA-F]*)[pP]([+-]?\d+)$/
 const most = 2n ** 64n
-/** Reading a number takes quadratic time. */
+/** Limits the length of a literal, because parsing a bigint takes quadratic time. */
 const mostDigits = 1000
 
 /** Parses a number literal: Go's `int` becomes a bigint, `float64` a number. @throws {Error} with Go's message. */

@@ -20,6 +20,7 @@ class Printer {
   #out = ''
   /** True once the format uses an explicit argument index. Unused arguments are then not an error. */
   #isReordered = false
+  /** False if the current verb has an invalid argument index. Go then prints `BADINDEX`. */
   #isGoodIndex = true
 
   constructor(format: string, args: readonly TemplateValue[], steps: Steps) {
@@ -117,7 +118,7 @@ class Printer {
     const isThere = index > 0 && index <= this.#args.length
     if (isThere) this.#arg = index - 1
     else this.#isGoodIndex = false
-    // Without a `]`, the search has read the rest of the format.
+    // Without a `]`, the pattern has scanned the rest of the format. Charge for that work, and skip the `[`.
     if (text === '') this.#steps.copy(this.#format.length - this.#at++)
     return isThere
   }

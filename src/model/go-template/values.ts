@@ -65,10 +65,13 @@ export const sortedEntries = memoize(({ entries }: TemplateMap): readonly (reado
   Object.entries(entries).sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b))),
 )
 
-/** Estimates the length of a value's text if each of its plain parts gets `padding` further characters. */
+/**
+ * Estimates the length of a value's printed text, in order to charge `Steps` for it.
+ * @param padding extra characters for each scalar in the value, such as the width in `%20v`.
+ */
 export function estimateLength(value: TemplateValue, padding = 0): number {
   if (typeof value === 'string') return value.length + 1 + padding
-  // The text of a float comes from exact arithmetic with hundreds of digits.
+  // A float counts for more than its length, because formatting it takes exact arithmetic with hundreds of digits.
   if (typeof value === 'number') return 20 * (10 + padding)
   if (typeof value !== 'object' || value.kind === 'uint8') return 5 + padding
   const parts = value.kind === 'map' ? sortedEntries(value).flat() : Object.values(value.fields)

@@ -1,3 +1,6 @@
+// A local image reaches the nodes without a registry: they copy it from each other. A service's spec names such an
+// image by the digest of its config.
+
 import { Type } from 'typebox'
 import type { LocalImage, Task } from '../objects.js'
 import type { ServiceSpec, TaskSpec } from '../spec/index.js'
@@ -11,7 +14,7 @@ export const builtImageLabel = 'skep.built'
 /** The placeholder registry in the image tags that Skep creates. No DNS server resolves `.invalid`. */
 export const ownRegistry = 'skep.invalid'
 
-/** Two storage nodes let an image survive the loss of any one node. */
+/** How many nodes keep an image's blobs in Skep's own data. With two, the image survives the loss of any one node. */
 export const minStorageNodes = 2
 
 export const DigestSchema = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })

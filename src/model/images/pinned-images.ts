@@ -11,13 +11,15 @@ import { stackLabel } from '../stacks/stack.js'
 /** A registry's image that a spec names by digest. If its pull fails, another node can supply it. */
 export interface PinnedImage {
   /**
-   * Identifies the image together with those who may share it: all services of administrators, or those of one
-   * deployer's stack. It is a hash, in the form `sha256:…`.
+   * Identifies the image and the group of services that may share copies of it. The services that administrators wrote
+   * form one group. Each stack of a deployer (a user who is confined to that stack) forms another. It is a hash, in the
+   * form `sha256:…`.
    */
   readonly cacheKey: string
   /** The digest of the registry's manifest or index. */
   readonly digest: string
   readonly name: string
+  /** True if a deployer wrote the spec. */
   readonly isConfined: boolean
 }
 
@@ -55,7 +57,8 @@ export function listManifests(index: Buffer): readonly string[] {
 }
 
 /**
- * Returns the digests of the configs that belong to a registry's digest. A config names the content of each layer.
+ * Returns the digests of the image configs that provably belong to a registry's digest. That is enough to verify an
+ * image from another node, because a config lists the hash of each layer.
  * @param files untrusted manifests and indexes. Uses only those that can be reached from `digest` by their hashes.
  */
 export function listProvenConfigs(digest: string, files: readonly Buffer[]): readonly string[] {

@@ -9,7 +9,10 @@ export interface PullEvent {
     | undefined
 }
 
-/** Adds up the downloads of a pull. The total grows, because an engine names a layer's size when it starts on it. */
+/**
+ * Adds up the downloads of a pull. The total grows, because an engine reports a layer's size only when it starts to
+ * download that layer.
+ */
 export class PullProgress {
   readonly #layers = new Map<string, { readonly current: number; readonly total: number }>()
 
@@ -28,7 +31,7 @@ export class PullProgress {
   }
 }
 
-/** Formats the progress of an image on its way into an engine. */
+/** Formats the progress of an image's download: `12 MiB of 300 MiB`, or `unpacking` once all bytes have arrived. */
 export function formatProgress(doneBytes: number, totalBytes: number): string {
   return doneBytes < totalBytes ? `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}` : 'unpacking'
 }

@@ -5,7 +5,7 @@ import { parseImageReference } from './image-reference.js'
 export interface SystemImage {
   readonly name: string
   readonly repository: string
-  /** The tag that Skep follows. A command pins it to the digest that it has at that time. */
+  /** The tag that Skep follows. The command that installs or updates the image resolves this tag to a digest. */
   readonly tag: string
   /** The tags that earlier builds followed. Any other tag is the user's choice. */
   readonly formerTags: readonly string[]
@@ -15,7 +15,8 @@ export interface SystemImage {
 
 /** All images that Skep runs by itself. Each release checks this table: see CONTRIBUTING.md. */
 export const systemImages = {
-  // The tag names a series, so its fixes need no release of Skep. 3.7.9 fixed CVE-2026-71324, and 3.7.13 CVE-2026-88008.
+  // The tag names a minor version, so users get Traefik's patch releases without a new release of Skep. 3.7.9 fixed
+  // CVE-2026-71324, and 3.7.13 CVE-2026-88008.
   traefik: {
     name: 'Traefik',
     repository: 'traefik',
@@ -38,7 +39,7 @@ export function followedImage({ repository, tag }: SystemImage, image = reposito
   return `${image.replace(/(:[\w.-]+)?(@.*)?$/, '')}:${tag}`
 }
 
-/** Whether Skep updates an image: it has a tag that Skep has chosen. */
+/** Whether Skep may update an image, because its tag is one that Skep has chosen, and not the user. */
 export function isFollowed({ tag, formerTags }: SystemImage, image: string): boolean {
   return [tag, ...formerTags].includes(parseImageReference(image)?.tag ?? '')
 }

@@ -44,6 +44,7 @@ export const optionNames = [
   'shm-size',
 ] as const
 
+/** Parses the swarm's label `skep.allow`, which lists the options that services may use. */
 export const allowed: LabelParser<readonly string[]> = {
   expected: `all, none, or some of ${optionNames.join(', ')}`,
   parse(text) {

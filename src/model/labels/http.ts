@@ -1,3 +1,6 @@
+// The parsers of the `skep.http*` labels, which make the swarm's reverse proxy (Traefik) serve a service under a host
+// name. A service with such a host name is called a site.
+
 import { formatIp, formatIpSubnet, parseIp, parseIpSubnet } from '../networks/ip.js'
 import type { LabelParser } from './parsers.js'
 

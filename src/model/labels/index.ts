@@ -1,3 +1,5 @@
+// Reads and validates `skep.*` labels, which hold the settings that Docker's specs lack. `table.ts` defines each label.
+
 import { SwarmError } from '../errors.js'
 import { findSimilarNames } from '../text/nearest.js'
 import type { LabelParser } from './parsers.js'

@@ -7,7 +7,10 @@ import { parseBytes } from '../text/units.js'
 
 /** The parser of a label's value. */
 export interface LabelParser<T> {
-  /** Describes the valid values, for errors and the documentation. It follows the word "want". */
+  /**
+   * Describes the valid values, for errors and the documentation. An error reads `invalid label NAME=VALUE: want
+   * EXPECTED`.
+   */
   readonly expected: string
   /** Returns undefined for an invalid value. */
   readonly parse: (text: string) => T | undefined
@@ -48,7 +51,7 @@ export function duration(least: string, most?: string): LabelParser<number> {
 
 /** Parses a Go duration into milliseconds. Returns undefined if it is malformed or negative. */
 export function durationMs(text: string): number | undefined {
-  // The label's error describes the valid values, which helps more than the parser's.
+  // Drop the parser's error. The error for the label lists the valid values, which helps the user more.
   const ms = tryOr(-1, () => parseDurationMs(text))
   return ms < 0 ? undefined : ms
 }

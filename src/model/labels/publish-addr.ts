@@ -4,6 +4,7 @@ import type { LabelParser } from './parsers.js'
 
 const maxPublishAddresses = 32
 
+/** Parses `skep.publish-addr`, which limits the host addresses on which a service's ports are published. */
 export const publishAddrs: LabelParser<readonly string[]> = {
   expected: `up to ${maxPublishAddresses} comma-separated addresses, subnets or interfaces (192.0.2.7, 10.0.0.0/8, eth0), and any for single ports (5432=127.0.0.1, 53/udp=eth0)`,
   parse(text) {

@@ -1,3 +1,6 @@
+// The parsers of the `skep.sim.*` labels. A simulated node runs no real containers, and these labels script how its
+// pretended ones behave. For example, `skep.sim.exit=1@500ms` makes a container exit with code 1 after 500 ms.
+
 import { durationMs, type LabelParser } from './parsers.js'
 
 export const exit: LabelParser<{ readonly code: number; readonly afterMs: number }> = {

@@ -23,7 +23,10 @@ export type LabelScope = 'swarm' | 'service' | 'container'
 
 /** A `skep.*` label: a setting that Docker's specs lack. */
 export interface LabelDefinition {
-  /** The objects that may have the label. On the swarm, a label of services is the default for all of them. */
+  /**
+   * The objects that may have the label. If a service label is also allowed on the swarm, the swarm's value is the
+   * default for all services.
+   */
   readonly of: readonly LabelScope[]
   /**
    * Where the label takes effect.

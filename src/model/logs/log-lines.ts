@@ -20,7 +20,8 @@ interface OpenLine extends Omit<TaskLogMessage, 'data'> {
 /**
  * Joins the parts into which engines split a long line. Each message then ends with a newline, and has the time of its
  * first part.
- * @param env for a log that is followed. A line then also ends when its task pauses.
+ * @param env pass it for a log that is followed. An unfinished line is then also sent once its task has written nothing
+ * for `pauseMs`.
  */
 export async function* wholeLines(batches: AsyncIterable<LogBatch>, env?: Env): AsyncGenerator<LogBatch> {
   const lines = new OpenLines()
@@ -71,7 +72,10 @@ class OpenLines {
     return isEnd || this.#bytes > maxBufferedBytes ? this.#end(key, line) : []
   }
 
-  /** Counts a wait for the log, and returns the lines whose tasks have paused. */
+  /**
+   * Adds `waitedMs` to the idle time of each unfinished line. Ends and returns the lines that have been idle for
+   * `pauseMs`.
+   */
   endAfter(waitedMs: number): TaskLogMessage[] {
     for (const line of this.#lines.values()) line.waitedMs += waitedMs
     return [...this.#lines].flatMap(([key, line]) => (line.waitedMs >= pauseMs ? this.#end(key, line) : []))

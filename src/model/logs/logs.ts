@@ -16,7 +16,10 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
 
-/** The stream number of a manager's notices in a log, if the client has asked for `noticeStream`. Docker uses 0 to 3. */
+/**
+ * The stream number, in Docker's multiplexed log format, for notices that the manager inserts into a log. Only clients
+ * that ask for `noticeStream` get this number. Docker uses 0 to 3.
+ */
 export const noticeStream = 4
 
 export interface LogMessage {
@@ -79,7 +82,7 @@ export interface LogRequest {
   readonly selector: LogSelector
   readonly options: Omit<LogOptions, 'tail'>
   readonly starts: LogStarts
-  /** Set for a viewer or deployer. The managers buffer less for such a reader. */
+  /** Set if the reader is a user with the role `view` or `deploy`. The managers buffer less for such a reader. */
   readonly isRestricted?: boolean
 }
 

@@ -3,7 +3,11 @@ import type { Route } from '../labels/http.js'
 import type { PortConfig } from '../spec/index.js'
 
 /**
- * The overlay networking data that nodes and managers exchange.
+ * The overlay networking data that nodes and managers exchange. As in Docker, the "data path" carries the containers'
+ * traffic between nodes.
+ *
+ * A release is one version of a service's spec. During an update, tasks of several releases run side by side. The proxy
+ * network connects the swarm's reverse proxy to sites, which are the services with the label `skep.http`.
  *
  * A `NetworkTable` lists the containers and services in one network. Managers send it to the nodes that have containers
  * in that network. The ingress network's table goes to every node that supports overlay networks. Addresses have no
@@ -28,7 +32,10 @@ export interface DataPathDescription {
   readonly routedSubnets?: readonly string[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
-  /** Set for two kinds of `problem`: skepd runs as a plain user, or a slow engine has not tried its driver yet. */
+  /**
+   * Set for two kinds of `problem`: skepd does not run as root, or the engine is slow and has not yet tried Skep's
+   * network driver.
+   */
   readonly cause?: 'not-root' | 'untried'
   /** The node's public WireGuard key, in base64. Absent if the node has no WireGuard. */
   readonly publicKey?: string
@@ -116,11 +123,17 @@ export interface DataPathEndpoint {
    * frozen, or not yet listening for connections. Absent once it is `serving`.
    */
   readonly phase?: 'starting' | 'started'
-  /** Set if the task must stop, and its node is out of service. That node may never report the task's end. */
+  /**
+   * Set if the task must stop, and its node is down or its engine has stopped. That node may never report the task's
+   * end.
+   */
   readonly isGivenUp?: true
-  /** The published ports of the task's release, if they are not its service's. Only in the ingress network. */
+  /**
+   * The published ports of the task's release, if they differ from the service's current ones. Only in the ingress
+   * network.
+   */
   readonly ports?: readonly PortConfig[]
-  /** How the task's release publishes them, if that differs from its service. Only in the ingress network. */
+  /** How the task's release publishes its ports, if that differs from its service. Only in the ingress network. */
   readonly publishOptions?: PublishOptions
   /** The aliases of its service that the task's release lacks. Absent if there are none. */
   readonly missingAliases?: readonly string[]
@@ -138,7 +151,10 @@ export interface DataPathEndpoint {
   readonly isAwaited?: true
   /** When the task was created, in cluster time. Only in the proxy network. */
   readonly createdMs?: number
-  /** Since when a proxy's node is disconnected or down, in cluster time. Only in the proxy network. */
+  /**
+   * For a task of the proxy: since when its node has been disconnected or down, in cluster time. Only in the proxy
+   * network.
+   */
   readonly staleSinceMs?: number
   /** Set for a task with the label `skep.http.proxy`. */
   readonly isProxy?: true
@@ -148,7 +164,10 @@ export interface DataPathService {
   readonly id: string
   /** The service's name and its aliases in this network. */
   readonly names: readonly string[]
-  /** The service's stack. Its tasks prefer the names of that stack. Absent in the ingress network. */
+  /**
+   * The service's stack. If a DNS name is ambiguous, the service's tasks prefer the match in that stack. Absent in the
+   * ingress network.
+   */
   readonly stack?: string
   /**
    * The number of forced updates. When it grows, nodes try again to claim a port that a host process was using. Only in

@@ -12,7 +12,7 @@ export interface WantedPort {
 export interface TakenPort extends Omit<WantedPort, 'at'> {
   /** `0.0.0.0` and `::` stand for all addresses of one family, and `*` for both. */
   readonly address: string
-  /** Empty for a socket of the kernel. */
+  /** Empty if the kernel itself owns the socket. */
   readonly processName: string
   /** True if the process runs in a container, or holds the port for one. */
   readonly isContainer: boolean
@@ -24,5 +24,8 @@ export const formatPort = ({ port, protocol }: Omit<WantedPort, 'at'>): string =
 export const formatPublishedPort = ({ PublishedPort: port = 0, Protocol }: PortConfig): string =>
   formatPort({ port, protocol: Protocol || 'tcp' })
 
-/** How long Skep leaves a published port to a host process that had it first, in case that process is restarting. */
+/**
+ * If a process on the host was using a published port first, Skep waits this long after the port becomes free before it
+ * takes the port. The process may only be restarting.
+ */
 export const portKeptMinutes = 5

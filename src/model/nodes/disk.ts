@@ -1,3 +1,5 @@
+// Disk pressure: when a node's disk counts as almost full or full, and how much Skep may still write to it.
+
 import type { DiskSpace } from '../../env/io.js'
 import { wrongState } from '../errors.js'
 import { readLabel, type Labels } from '../labels/index.js'
@@ -38,7 +40,7 @@ const hysteresisFactor = 2
 const getThreshold = ({ level, resource, total }: Omit<DiskPressure, 'path'>): number =>
   Math.floor(Math.min(marks[level].fraction * total, marks[level][resource]))
 
-/** Returns the worst pressure on any of the disks. @param before the last result. */
+/** Returns the worst pressure on any of the disks. \n@param before the previous result, for hysteresis. */
 export function findWorstPressure(
   disks: readonly MeasuredDisk[],
   before?: DiskPressure,
@@ -100,5 +102,7 @@ export function cleanAbovePercent(labels: Labels): number | undefined {
   return percent === 'off' ? undefined : percent
 }
 
-/** Returns the size of all log files of one task: undefined if the swarm sets none, and 0 for no limit. */
+/**
+ * Returns the limit for the total size of one task's log files: undefined if the swarm sets none, and 0 for no limit.
+ */
 export const logLimitBytes = (labels: Labels): number | undefined => readLabel(labels, 'skep.logs.limit')

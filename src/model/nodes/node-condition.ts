@@ -9,7 +9,8 @@ export interface ConditionScope {
 }
 
 /**
- * A finding of `skep doctor` that affects services. Each node reports its own, so the status and deployments show them.
+ * A problem on a node that affects services, as the checks of `skep doctor` find it. Each node reports its conditions
+ * to the managers, so that `skep status` and deployments can show them.
  */
 export interface NodeCondition extends ConditionScope {
   readonly text: string

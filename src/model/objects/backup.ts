@@ -14,12 +14,16 @@ export interface BackupTarget {
   readonly setAtMs?: number
   /**
    * The keys that `skep keys rotate` has replaced, oldest first, each with the directory of its repositories. If there
-   * are any, `url` is a subdirectory too. The directories are relative to its parent, and the first one is empty.
+   * are any, `url` is a subdirectory too. The directories are relative to the parent of `url`. The first key's
+   * directory is '', the parent itself.
    */
   readonly former?: readonly { readonly key: string; readonly directory: string }[]
 }
 
-/** The state of one `BackupPlan`. The ID is a replica, such as `db.1`, or a name in parentheses. */
+/**
+ * The state of one recurring backup, which a `BackupPlan` describes. The ID names the replica whose data the job saves,
+ * such as `db.1`. Other jobs have a name in parentheses, such as `(swarm)` for the swarm's own state.
+ */
 export interface BackupJob extends Meta {
   /** The repository of its last backup, below the target's URL. */
   readonly repository: string
@@ -47,11 +51,14 @@ export interface BackupJob extends Meta {
   }
   /** Only for the swarm's job: a hash of the users, grants and access rules for which a run was last requested. */
   readonly accessHash?: string
-  /** The number of its successes. */
+  /** The number of successful runs. */
   readonly successes?: number
-  /** Why the replica does not fail over, although its node is down. Only for display. */
+  /**
+   * Why the replica does not fail over (start on another node from its last backup), although its node is down. Only
+   * for display.
+   */
   readonly failoverObstacle?: string
-  /** Why the replica could not fail over when its node was last up, and since when in cluster time. */
+  /** Why a failover would have been impossible when the replica's node was last up. `sinceMs` is in cluster time. */
   readonly unready?: { readonly reason: string; readonly sinceMs: number }
   /** Why other nodes could not run the replica when the leader last tested them, by node ID. */
   readonly unfitNodes?: Readonly<Record<string, string>>
@@ -60,7 +67,7 @@ export interface BackupJob extends Meta {
 /** A published snapshot of a replica. It has all writes before `atMs`, which is `clusterMs` in cluster time. */
 export interface SavedSnapshot {
   readonly id: string
-  /** See `repositoryAccess`. */
+  /** Which of the target's keys opens the snapshot, counted from 0 for the oldest. See `repositoryAccess`. */
   readonly generation: number
   /** Identifies the saved directories. See `getBackupSubject`. */
   readonly subject: string

@@ -1,7 +1,10 @@
 import type { ChainAndKey, orderFailures } from '../services/sites.js'
 import type { Meta } from './meta.js'
 
-/** The certificate that the leader gets for a host name in a label `skep.http`. The ID is that name. */
+/**
+ * The TLS certificate for a host name in a service's label `skep.http`. The leader orders it from an ACME certificate
+ * authority, such as Let's Encrypt. The ID is that name.
+ */
 export interface HostCertificate extends Meta {
   readonly issued?: IssuedChain & {
     readonly notBeforeMs: number
@@ -20,7 +23,8 @@ export interface IssuedChain extends ChainAndKey {
   /** The URL of the ACME directory that has issued it. */
   readonly directory: string
   /**
-   * The thumbprint of `acmeKeyPem` at the time of the order. If that key is rotated, the certificate is replaced too.
+   * The thumbprint of the account key (`Cluster.acmeKeyPem`) at the time of the order. If that key is rotated, the
+   * certificate is replaced too.
    */
   readonly account?: string
   readonly notAfterMs: number

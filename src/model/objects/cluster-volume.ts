@@ -14,7 +14,8 @@ export interface Volume extends Meta {
   readonly publishStatus?: readonly VolumePublishStatus[]
   /**
    * The nodes to which the volume may be attached although `publishStatus` does not say so, because a restore or
-   * recovery has lost the latest writes. No task mounts the volume until each of them has confirmed. Never empty.
+   * recovery has lost the latest writes. No task mounts the volume until the volume's state on each of these nodes is
+   * confirmed. Never empty.
    */
   readonly unconfirmed?: readonly UnconfirmedNode[]
   readonly pendingDelete?: boolean

@@ -12,7 +12,10 @@ export interface Cluster extends Meta {
   /** Determines which features the swarm may use (see cluster-version.ts). Absent means version 1. */
   readonly clusterVersion?: number
   readonly rootCa: RootCa
-  /** Signs the certificates of users and of their port. It is not `rootCa`, so that no user can pose as a node. */
+  /**
+   * Signs the certificates of users, and the server certificate of the TLS port that they connect to. It is not
+   * `rootCa`, so that no user can pose as a node.
+   */
   readonly accessCa?: { readonly certPem: string; readonly keyPem: string }
   /** The key of the swarm's account with every ACME server. Absent until the first order. */
   readonly acmeKeyPem?: string
@@ -27,20 +30,29 @@ export interface Cluster extends Meta {
   readonly defaultAddressPools: readonly string[] | null
   readonly subnetSize: number
   readonly dataPathPort: number
-  /** How far the nodes have followed the label `skep.encrypt`, and since when, in cluster time. Absent means `off`. */
+  /**
+   * The phase that the swarm has reached in applying the label `skep.encrypt`. `sinceMs` is in cluster time. Absent
+   * means `off`.
+   */
   readonly encryption?: { readonly phase: EncryptionPhase; readonly sinceMs: number }
   /** Removed nodes, whose certificates are no longer accepted. Maps node ID to certificate expiry time (Unix ms). */
   readonly blacklistedCertificates: Readonly<Record<string, number>>
   /** When a complete backup was last taken from a manager. */
   readonly lastBackupMs?: number
   readonly backupTarget?: BackupTarget
-  /** The earlier keys of a backup target that was turned off or replaced. They are kept until it is set again. */
+  /**
+   * The earlier keys of a backup target that was turned off or replaced. They are kept in case a user sets that target
+   * again.
+   */
   readonly formerBackupTarget?: Required<Pick<BackupTarget, 'url' | 'former'>>
-  /** Set in a restored swarm until `skep backup take-over`. It makes no backups, because the original may still run. */
+  /**
+   * Set in a restored swarm until `skep backup take-over`. Until then, the swarm makes no backups, because the original
+   * swarm may still be running.
+   */
   readonly awaitsTakeOver?: true
   /** The problems that a user has accepted. Never empty. */
   readonly acknowledgements?: readonly Acknowledgement[]
-  /** The errors of the leader's loops. Never empty. */
+  /** The errors of the leader's control loops. Never empty. */
   readonly loopErrors?: readonly LoopError[]
   /** Present while the swarm has the label `skep.notify`. */
   readonly notify?: NotifyState
@@ -68,9 +80,9 @@ export interface RootRotation {
 
 /** The webhook for notifications, and what the leader has sent to it. */
 export interface NotifyState {
-  /** A secret. */
+  /** The whole URL, which is a secret. The label shows only its host. */
   readonly url: string
-  /** The number of messages that it has accepted. */
+  /** The number of messages that the webhook has accepted. */
   readonly count: number
   /** The problems that were sent, and not yet reported as resolved. `atMs` is the time of the last message. */
   readonly announced: readonly { readonly topic: string; readonly text: string; readonly atMs: number }[]

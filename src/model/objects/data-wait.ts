@@ -2,13 +2,17 @@ import type { VolumeLock } from '../volumes/lock.js'
 import type { Copy, LocalVolume, FoundDirectory } from './local-volume.js'
 import type { NodeRef } from './node.js'
 
-/** Why a task's local data keeps it from getting a node. `manager/data/waits.ts` has the messages and the remedies. */
+/**
+ * Why a task is still pending because of its local data. A task must run on the node that has the files of its named
+ * volumes and bind mounts. One node's files of one volume are called a copy (see `LocalVolume`).
+ * `manager/data/waits.ts` has the messages and the remedies.
+ */
 export type DataWait =
   /** A move, a restore or a backup is working on the data. */
   | ({ readonly kind: 'locked' } & LockedVolume)
-  /** The replica's former task may still write to this copy, which a user has given up. */
+  /** A user has given up this copy, but the replica's former task may still be writing to it. See `DataLease`. */
   | { readonly kind: 'leased'; readonly copy: Copy }
-  /** Another task shares a volume, and has yet to confirm where that is. */
+  /** Another task uses the same volume, and has not yet reported on which node the volume is. */
   | { readonly kind: 'unrecorded'; readonly taskName: string }
   /** These nodes may have the volume, but did not respond. */
   | {
@@ -16,7 +20,7 @@ export type DataWait =
       readonly volume: Pick<Copy, 'type' | 'source'>
       readonly hostnames: readonly string[]
     }
-  /** These nodes have files that no task has used yet. */
+  /** These nodes have files in the volume that no task has used yet, so Skep cannot tell which are the right ones. */
   | {
       readonly kind: 'ambiguous'
       readonly volume: Pick<Copy, 'type' | 'source'>

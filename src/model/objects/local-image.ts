@@ -18,7 +18,10 @@ export interface LocalImage extends Meta {
   readonly transfers: Readonly<Record<string, TransferProgress>>
   /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
-  /** Set if `skep prune` has deleted a copy. The image then gets new storage nodes only while a recent spec has it. */
+  /**
+   * Set if `skep prune` has deleted a copy. The image is then copied to further nodes for storage only while a recent
+   * spec uses it.
+   */
   readonly wasPruned?: true
   /** Set for a registry's image that the leader copied from a node: the verified values of `PinnedImage.cacheKey`. */
   readonly cacheKeys?: readonly string[]

@@ -3,8 +3,10 @@ import type { Meta } from './meta.js'
 import type { NodeRef } from './node.js'
 
 /**
- * Records a copy: the files that one node has in a named local volume or a writable bind mount. The record is kept even
- * after the node, or the services that use the data, have been removed.
+ * Records a copy: the files that one node has in a named local volume or a writable bind mount. The scheduler uses
+ * these records to keep each replica on the node that has its data. To recognize the directory later, the node writes a
+ * marker onto it (see `DataMarker`). The record is kept even after the node, or the services that use the data, have
+ * been removed.
  */
 export interface LocalVolume extends Meta {
   readonly type: 'volume' | 'bind'
@@ -26,7 +28,10 @@ export interface LocalVolume extends Meta {
   readonly isMarkedOld?: true
   /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
   readonly isFound?: true
-  /** With `isFound`: the replicas whose data a user has removed here. They must not use another replica's copy. */
+  /**
+   * With `isFound`: the replicas whose data a user has removed from this node. These replicas must not use another
+   * replica's copy.
+   */
   readonly formerUsers?: readonly string[]
   /** Set after a restore of the swarm, until the nodes show where the newest files are. Meanwhile, their tasks wait. */
   readonly isUnconfirmed?: true
@@ -39,12 +44,13 @@ export interface LocalVolume extends Meta {
    */
   readonly seenOn?: FoundDirectory
   /**
-   * The nodes that have not responded since a restored swarm chose this copy. `atMs` is its marker's time at that
-   * choice.
+   * The nodes that have not responded since a restored swarm chose this copy. `atMs` is the time that the copy's marker
+   * had when the swarm chose it.
    */
   readonly unsearched?: { readonly nodes: readonly NodeRef[]; readonly atMs: number }
   /**
-   * With `oldSinceMs`: a restored swarm started on an older copy than this one. Set until a user uses or forgets it.
+   * With `oldSinceMs`: a restored swarm started on an older copy than this one. Set until a user chooses this copy, or
+   * tells Skep to forget it.
    */
   readonly isNewer?: true
   /** The newest marker that the node has reported. Absent if the data may never have existed. */
@@ -53,7 +59,10 @@ export interface LocalVolume extends Meta {
   readonly isMismatched?: true
   /** The task whose failed first start has left these files half written. Set until they are replaced or accepted. */
   readonly failedInit?: { readonly taskId: string; readonly replica: string }
-  /** The last time that a deployment's new image has changed these files. It can rule out an automatic rollback. */
+  /**
+   * The last time that a deployment's new image has changed these files. Such a change can prevent an automatic
+   * rollback, because the old image may be unable to read the files.
+   */
   readonly lastChange?: FileChange
   readonly lock?: VolumeLock
   readonly lease?: DataLease
@@ -111,7 +120,10 @@ export interface DataMarker {
   readonly atMs: number
   /** The node whose task wrote the marker. It stays the same when somebody copies the directory. */
   readonly nodeId?: string
-  /** When the copy became outdated. In `LocalVolume.marker`, it means that a user has chosen that copy again. */
+  /**
+   * When the copy became outdated. If the marker in `LocalVolume.marker` has this field, a user has since chosen the
+   * outdated copy again.
+   */
   readonly oldSinceMs?: number
   /** Whether the directory had files. The node reports this, but does not write it onto the directory. */
   readonly hasFiles?: boolean

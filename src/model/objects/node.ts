@@ -20,7 +20,7 @@ export interface Node extends Meta {
     readonly disconnectedAtMs?: number
     /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
     readonly evidence?: Evidence
-    /** Set if the node itself reported that it goes down: it left the swarm, or its host or engine stopped. */
+    /** Set if the node itself reported that it is going down: it left the swarm, or its host or engine stopped. */
     readonly wasAnnounced?: true
   }
   readonly certificate?: NodeCertificate
@@ -36,11 +36,11 @@ export interface Node extends Meta {
   readonly diskPressure?: DiskPressure
   /** The faults that the node has found on its host, and that affect services. Never empty. */
   readonly conditions?: readonly NodeCondition[]
-  /** The errors of the agent's loops. */
+  /** The errors of the agent's control loops. */
   readonly loopErrors?: readonly LoopError[]
   /**
-   * Maps the node's overlay address and WireGuard key to the Raft index at which the node first reported it.
-   * Breaks the tie if two nodes claim the same one.
+   * The Raft index at which the node first reported its overlay address, and its WireGuard key, keyed by those values.
+   * It breaks the tie if two nodes claim the same address or key.
    */
   readonly claimedSince?: Readonly<Record<string, number>>
   /** The public WireGuard key that the node had when the last `skep keys rotate` began. */

@@ -4,8 +4,8 @@ import type { Meta } from './meta.js'
 export interface Secret extends Meta {
   readonly spec: WithName<SecretSpec>
   /**
-   * Set once an update with other data has given the name to another object. Only the full ID still finds this one. It
-   * stays while a service or a rollback needs it.
+   * Set once this secret has been replaced. Updating a secret's data creates a new secret, which takes over the name.
+   * Only the full ID still finds the retired secret. It is kept while a service or a rollback needs it.
    */
   readonly isRetired?: true
 }

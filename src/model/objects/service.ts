@@ -6,13 +6,20 @@ import type { EndpointSpec, PortConfig, ServiceSpec, WithName } from '../spec/in
 import type { UpdateState } from '../services/update-state.js'
 import type { Meta } from './meta.js'
 
+/**
+ * A service, as the store holds it. It inherits its current spec from `Release`. While an update is in progress, it
+ * also keeps the earlier releases, because some of its slots (numbered replicas) still run them.
+ */
 export interface Service extends Meta, Release {
   /**
-   * Set from a change of the spec until its update or rollback completes. Absent if the current spec is the last one
-   * that worked, or if none has worked yet.
+   * The last release that worked. Set from a change of the spec until its update or rollback completes. Absent if the
+   * current spec is the last one that worked, or if none has worked yet.
    */
   readonly good?: GoodRelease
-  /** The other releases that had a slot when the spec last changed, newest first. Cleared when an update succeeds. */
+  /**
+   * The other releases that were still in use by a slot when the spec last changed, newest first. Cleared when an
+   * update succeeds.
+   */
   readonly slotReleases?: readonly Release[]
   readonly previousSpec?: WithName<ServiceSpec>
   readonly previousSpecVersion?: number
@@ -34,7 +41,10 @@ export interface Service extends Meta, Release {
   readonly isComplete?: true
   /** When a user requested a rebalance, in cluster time. Cleared once it is done. */
   readonly rebalanceRequestedMs?: number
-  /** The URLs of a site that have responded to the leader's probe at least once with a status below 500. */
+  /**
+   * For a site (a service with `skep.http`): its URLs that have responded to the leader's probe at least once with a
+   * status below 500.
+   */
   readonly workingUrls?: readonly string[]
   /** The URLs of a site that responded to the leader's last probe with 5xx. */
   readonly errorResponses?: readonly { readonly url: string; readonly status: number }[]
@@ -101,9 +111,12 @@ export interface UpdateStatus {
    * Counters for the rolling update. `slots` is the number of slots to update, and `failures` is how many have failed.
    */
   readonly rollout?: { readonly slots: number; readonly failures: number }
-  /** The cause of the update's failure. It outlasts the rollback, and the task that it names. */
+  /** The cause of the update's failure. It is kept after the rollback, and after the task that it names is deleted. */
   readonly cause?: DeploymentCause
-  /** Set after an automatic rollback, until a task that it has started is healthy. Until then, it can still fail. */
+  /**
+   * Set after an automatic rollback, until a task that it has started is healthy. Until then, the rollback can still
+   * fail.
+   */
   readonly isUnconfirmed?: true
   /** Set if the automatic rollback failed too, so that the service has returned to the new release. */
   readonly previousFails?: true
@@ -111,13 +124,16 @@ export interface UpdateStatus {
   readonly rollbackReason?: string
   /** If the update was paused by its deadline: what its new task was waiting for at that time. */
   readonly stalledBy?: string
-  /** Set if the last write during a pause has scaled the service, and every replica has a release that runs. */
+  /**
+   * Set if the last change while the update was paused has scaled the service, and every replica has a release that
+   * runs.
+   */
   readonly isScaled?: true
   /** Replaces `message` in Skep's own status, if Docker's text names a task by its ID. */
   readonly plainMessage?: string
   /**
-   * The result of comparing the canary's requests with those of the old tasks, as text for users. The update replaces
-   * further tasks only once this is set.
+   * With `skep.update.errors`: the result of comparing the error rate of the first new task (the canary) with that of
+   * the old tasks, as text for users. The update replaces further tasks only once this is set.
    */
   readonly verdict?: string
 }

@@ -15,9 +15,12 @@ export interface Deployment extends Meta {
   readonly author?: string
   /** The author's description of the release, such as its Git commit. */
   readonly message?: string
-  /** The latest run. Absent if this entry only records changes of single services. */
+  /** The latest run of this deployment. Absent if this entry only records changes of single services. */
   readonly attempt?: Attempt
-  /** The last runs before it, oldest first. Deploying an unchanged stack adds no entry. */
+  /**
+   * The last runs before `attempt`, oldest first. Deploying an unchanged stack adds a run to this entry, instead of a
+   * new entry.
+   */
   readonly earlier?: readonly Attempt[]
   /** The Compose model that a caller of the API has sent, as JSON, without the contents of its secrets. */
   readonly model?: string
@@ -26,7 +29,10 @@ export interface Deployment extends Meta {
   readonly services: readonly WithName<ServiceSpec>[]
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
-  /** A service is in at most one of them. It stays there until a deployment names another source for it. */
+  /**
+   * The Compose files that the services came from. Each service belongs to at most one source, until a deployment names
+   * another source for it.
+   */
   readonly sources?: readonly StackSource[]
 }
 
@@ -41,15 +47,15 @@ export interface StackSource {
   readonly files: readonly string[]
   /** False if the files were found by Compose's default names, such as `compose.yaml`. */
   readonly namesFiles: boolean
-  /** Each lists the names of its variables that the Compose files use. */
+  /** The env files, each with the names of those of its variables that the Compose files use. */
   readonly envFiles: readonly { readonly path: string; readonly variables: readonly string[] }[]
   readonly profiles: readonly string[]
 }
 
-/** The files of a stack that was removed, kept until it is deployed again. The ID is its name. */
+/** Remembers which Compose files a removed stack came from, until it is deployed again. The ID is the stack's name. */
 export interface RemovedStack extends Meta {
   readonly sources: readonly StackSource[]
-  /** When it was last deployed from them. */
+  /** When the stack was last deployed from `sources`. */
   readonly deployedAtUnixMs: number
 }
 

@@ -39,13 +39,16 @@ export interface TaskReport {
   readonly proxy?: ProxyReport
 }
 
-/** The agent's wait for a container to listen. A site needs all ports of its routes, and a proxy its loaded file. */
+/**
+ * The agent's wait for a container to listen on a port. A site (a service with `skep.http`) must listen on all ports of
+ * its routes. A task of the reverse proxy must have loaded its file of routes.
+ */
 export type PortWait =
   /** The container has just started. `namesNoPort` is set if neither its image nor its spec names a port. */
   | { readonly kind: 'starting'; readonly namesNoPort?: true }
   /**
    * The container did not listen in time, but the agent keeps checking. Without a `fault`, it may not be a server.
-   * `namesPort` is set for a deployment's task whose image or spec names one.
+   * `namesPort` is set for a deployment's task whose image or spec names a port.
    */
   | { readonly kind: 'timed-out'; readonly fault?: PortFault; readonly namesPort?: true }
 
@@ -71,10 +74,13 @@ export interface MountFiles {
   readonly fingerprint?: string
 }
 
-/** A mount has the wrong data, which keeps the task from starting, or another container also writes there. */
+/**
+ * A problem with a mount: it has the wrong data, which keeps the task from starting, or another container also writes
+ * to it.
+ */
 export interface DataFault {
   readonly index: number
-  /** The name of that container. */
+  /** The name of the other container that writes to the mount. */
   readonly writer?: string
   /** Set if the node's `/etc/fstab` has a network share for the path, which is not mounted. */
   readonly isUnmounted?: true
@@ -82,9 +88,12 @@ export interface DataFault {
 
 /** The state of a running HTTPS proxy. */
 export interface ProxyReport {
-  /** Set while it neither responds nor uses CPU time, as after `docker pause`. */
+  /** Set while the proxy neither responds nor uses CPU time, as after `docker pause`. */
   readonly frozen?: true
-  /** The `Sites.protections` that it has loaded. Absent until it has loaded its first routes. */
+  /**
+   * The hashes of the passwords and allow lists that the proxy has loaded (see `Sites.protections`). Absent until it
+   * has loaded its first routes.
+   */
   readonly protections?: readonly string[]
 }
 
@@ -123,8 +132,8 @@ export interface MountMarker {
   readonly index: number
   readonly marker: DataMarker
   /**
-   * Tracks the first start in a database's directory, under `skep deploy`. `begun`: it was empty when the task started.
-   * `failed`: the task then wrote files, and failed before it accepted connections.
+   * Tracks a database's initialization of its directory, for services of `skep deploy`. `begun`: the directory was
+   * empty when the task started. `failed`: the task then wrote files, and failed before it accepted connections.
    */
   readonly init?: 'begun' | 'failed'
 }

@@ -6,7 +6,10 @@ import type { Meta } from './meta.js'
 import type { Endpoint } from './service.js'
 import type { AnonymousVolume, TaskStatus } from './task-status.js'
 
-/** One container that a service needs. Most of the fields that Skep adds to swarmkit's task are grouped by owner. */
+/**
+ * One container that a service needs. Most of the fields that Skep adds to swarmkit's task are grouped by the component
+ * that writes them, such as `rollout` for the orchestrator and `assignment` for the scheduler.
+ */
 export interface Task extends Meta {
   readonly spec: TaskSpec
   readonly specVersion?: number
@@ -23,7 +26,10 @@ export interface Task extends Meta {
   readonly notBeforeMs?: number
   readonly networks: readonly TaskNetwork[]
   readonly endpoint?: Endpoint
-  /** Replaces the options in `serviceAnnotations`, if an update has changed them and kept the task. */
+  /**
+   * Overrides the labels `skep.ingress` and `skep.publish-addr` in `serviceAnnotations`, if an update has changed them
+   * without replacing the task.
+   */
   readonly publishOptions?: PublishOptions
   readonly logDriver?: Driver
   readonly jobIteration?: number
@@ -35,7 +41,10 @@ export interface Task extends Meta {
   readonly migrated?: FormerContainer
   /** Set if the task replaces one that ended. */
   readonly restart?: TaskRestart
-  /** Absent while the task is undecided. It never changes. `orchestrator/update/verdict.ts` has the rule. */
+  /**
+   * Whether the task has proved healthy or has failed. Absent until that is decided, and final afterwards.
+   * `orchestrator/update/verdict.ts` has the rule.
+   */
   readonly verdict?: TaskVerdict
   readonly rollout?: TaskRollout
   readonly assignment?: TaskAssignment
@@ -49,12 +58,15 @@ export interface Task extends Meta {
 
 export type TaskVerdict = 'healthy' | 'failed'
 
-/** The groups whose fields are written one by one. `Tx.update` merges them, and removes a group that becomes empty. */
+/**
+ * The members of `Task` whose fields are written one by one. `Tx.update` merges a change into such a group, and removes
+ * a group that becomes empty.
+ */
 export const taskGroups = ['rollout', 'assignment', 'data', 'requested'] as const
 
 /** The orchestrator writes these fields when it creates the task. They never change. */
 export interface TaskOrigin {
-  /** Set if the task has the defaults of `compose-service.ts`. */
+  /** Set if the task's service comes from `skep deploy`, so that the task gets the defaults of `compose-service.ts`. */
   readonly fromCompose?: true
   /** How long its node must see the task ready before it reports `isHealthy`. Absent if the leader's clock decides. */
   readonly monitorMs?: number
@@ -81,9 +93,12 @@ export interface TaskRollout {
 
 /** Whether the task that a new one replaces accepted connections. See `isServing`. */
 export type Predecessor =
-  /** It did, so the new task must too. `port` was its `mainPort`. */
+  /** The old task accepted connections, so the new task must too. `port` was the old task's `mainPort`. */
   | { readonly kind: 'listening'; readonly port?: number }
-  /** It never did, and the service publishes no port. The update does not wait for the new task to listen. */
+  /**
+   * The old task never accepted connections, and the service publishes no port. The update does not wait for the new
+   * task to listen.
+   */
   | { readonly kind: 'portless' }
 
 /** The resources that the scheduler has given the task on its node. */
@@ -103,9 +118,10 @@ export interface TaskAssignment {
 /** An anonymous volume that its node must not delete with the task's container. */
 export interface KeptVolume extends AnonymousVolume {
   /**
-   * - `unchecked`: its node has not looked into it yet.
+   * - `unchecked`: the node has not checked the volume's contents yet.
    * - `written`: a container has written files there.
-   * - `released`: it is empty, gone or scratch, so the node may delete it after all.
+   * - `released`: the volume is empty, gone or declared as disposable (`skep.scratch`), so the node may delete it after
+   *   all.
    */
   readonly state: 'unchecked' | 'written' | 'released'
   /** Set if the replica has left the volume in a crash loop: the `TaskRestart.firstFailureId` of that loop. */
@@ -114,9 +130,15 @@ export interface KeptVolume extends AnonymousVolume {
 
 /** The state that `manager/data` keeps for a task with local volumes or bind mounts. */
 export interface TaskData {
-  /** Set once the leader has searched the nodes for the task's unknown data: the IDs of those that did not respond. */
+  /**
+   * Set once the leader has searched the nodes for data whose location is not recorded. Lists the IDs of the nodes that
+   * did not respond.
+   */
   readonly unsearchedNodes?: readonly string[]
-  /** The task's data mounts by index, with what the node must find in each. All other mounts are scratch. */
+  /**
+   * The task's data mounts by index, with what the node must find in each. All other mounts are scratch: the task can
+   * do without their files.
+   */
   readonly expected?: readonly (ExpectedData & { readonly index: number })[]
   /** Set if a deployment is trying the task's image. The node then reports whether the task changes its files. */
   readonly hasNewImage?: true
@@ -132,7 +154,10 @@ export interface RequestedActions {
   readonly fallBack?: true
   /** A user has restarted the service. The task keeps running until the rollout reaches its slot. */
   readonly restart?: true
-  /** The rebalancer began to move the task at `sinceMs` (cluster time). It stops once its replacement runs there. */
+  /**
+   * The rebalancer began to move the task at `sinceMs` (cluster time). The task stops once its replacement runs on
+   * `nodeId`.
+   */
   readonly moveTo?: { readonly nodeId: string; readonly sinceMs: number }
   /** Tells users why the managers stopped the task. Later status reports from the node do not overwrite it. */
   readonly stopReason?: string

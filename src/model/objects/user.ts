@@ -2,7 +2,10 @@ import type { UserRole } from '../access/access.js'
 import type { RequestKey } from '../access/request-key.js'
 import type { Meta } from './meta.js'
 
-/** A person or client that may use the API through the port for users. The ID is its name. */
+/**
+ * A person or client that may use the API through the managers' TLS port for users (`skep.access.listen`). The ID is
+ * its name.
+ */
 export interface User extends Meta {
   readonly role: UserRole
   /** Empty for an administrator, and for a viewer of all stacks. */
@@ -12,7 +15,10 @@ export interface User extends Meta {
   readonly fingerprint: string
 }
 
-/** The grants that let a stack's deployers use more than its own objects. The ID is the stack's name. */
+/**
+ * The grants that let a stack's deployers (users with the role `deploy`) use more than the stack's own objects. The ID
+ * is the stack's name.
+ */
 export interface StackAccess extends Meta {
   /** From `skep user grant`, such as `port=443`. */
   readonly grants: readonly string[]

@@ -2,7 +2,10 @@ import type { MoveState, recoverySteps } from '../volumes/volume-move.js'
 import type { Meta } from './meta.js'
 import type { NodeRef } from './node.js'
 
-/** A move of named local volumes to another node. See `src/worker/transfer/DESIGN.md`. */
+/**
+ * A move of named local volumes to another node. A restore from a backup is stored as a move too, with `restore` set.
+ * See `src/worker/transfer/DESIGN.md`.
+ */
 export interface VolumeMove extends Meta {
   readonly volumes: readonly string[]
   readonly from: NodeRef
@@ -37,13 +40,16 @@ export interface VolumeMove extends Meta {
   readonly recovery?: RestoreRecovery
 }
 
-/** The loss of the node whose data a restore replaces. */
+/** Describes the failure of the node whose data a restore replaces. */
 export interface Outage {
   /** The node's `status.sinceMs`, which changes when it returns. Absent for a removed node. */
   readonly downSinceMs?: number
   /** The same moment in Unix ms. Absent if a rebuilt swarm cannot know it. */
   readonly lostAtMs?: number
-  /** Set if the node's tasks may still run: they have no lease, and the node has not reported their end. */
+  /**
+   * Set if the node's tasks may still run: they have no `DataLease` that would stop them, and the node has not reported
+   * their end.
+   */
   readonly mayStillWrite?: true
 }
 
@@ -52,9 +58,9 @@ export interface RestoreRecovery {
   readonly step: (typeof recoverySteps)[number]
   /** When the replica got the restored files, in cluster time. */
   readonly sinceMs: number
-  /** The names of the services that it has started again. */
+  /** The names of the services that the recovery has started again. */
   readonly restarted: readonly string[]
-  /** The name of the service that it waits for, or that has failed. */
+  /** The name of the service that the recovery waits for, or that has failed. */
   readonly awaited?: string
   /** Why the step makes no progress. A user probably has to act. */
   readonly obstacle?: string

@@ -8,7 +8,7 @@ import type { TaskSpec, ServiceSpec } from '../spec/index.js'
 /** The parts of a node that constraints can use. */
 export type ConstrainedNode = Pick<Node, 'id' | 'spec' | 'role' | 'description' | 'status'>
 
-/** Parses stored constraints. An old store may hold an invalid one, and then none counts, as in Docker. */
+/** Parses stored constraints. An old store may hold an invalid one. All constraints are then ignored, as in Docker. */
 export function parseStoredConstraints(placement: TaskSpec['Placement']): readonly Constraint[] {
   return tryOr([], () => (placement?.Constraints ?? []).map(parseConstraint))
 }

@@ -1,3 +1,6 @@
+// `skep deploy` "pins" a service by adding constraints on `node.id`, if the service cannot run on just any node. For
+// example, a service that uses the host's network stays on one node. This file records and explains those constraints.
+
 import type { Constraint } from './parse-constraint.js'
 import { readValidLabel, type Labels } from '../labels/index.js'
 import type { PinCause } from '../labels/pins.js'

@@ -3,7 +3,7 @@ import type { Logger } from '../../env/log.js'
 import { errorText } from '../errors.js'
 import { printable } from '../text/printable.js'
 
-/** An object whose work keeps throwing in one loop. That is a bug in Skep. */
+/** Reports that a control loop keeps throwing an error for one object. That indicates a bug in Skep. */
 export interface LoopError {
   /** Such as `scheduler`. */
   readonly loop: string
@@ -15,13 +15,17 @@ export interface LoopError {
 /** Limits what the leader and each node report. */
 export const loopErrorLimits = { count: 50, textLength: 200 } as const
 
+/** The current failures of one loop for one object. */
 interface Group extends LoopError {
   readonly failures: Set<KeyFailure>
   /** False after a single error, which a race may explain. */
   isLasting: boolean
 }
 
-/** Logs and lists the failures of the leader's loops, or of a node's: once for each loop and object. */
+/**
+ * Collects the failures of the leader's control loops, or of a node's. It logs and lists only one error for each loop
+ * and object.
+ */
 export class LoopErrors {
   readonly #log: Logger
   readonly #ownerOf: (key: string) => string
@@ -30,7 +34,7 @@ export class LoopErrors {
   readonly #groupOf = new Map<KeyFailure, Group>()
 
   /**
-   * @param ownerOf returns the `LoopError.key` for a loop's own key.
+   * @param ownerOf maps the key of a loop's work item, such as a task's ID, to the `LoopError.key` to report it under.
    * @param onChange called when `list` may have changed.
    */
   constructor(log: Logger, ownerOf: (key: string) => string, onChange: () => void) {

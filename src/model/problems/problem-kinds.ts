@@ -1,3 +1,6 @@
+// A problem is a condition that `skep status` reports to the operator, such as a node that is down. This file lists the
+// kinds of problems, and how deployments and acknowledgements treat each kind.
+
 interface ProblemTraits {
   /**
    * What a deployment does if the problem exists after its services have started:

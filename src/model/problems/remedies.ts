@@ -1,10 +1,14 @@
 import { SwarmError, type ErrorCode, type ErrorRemedy } from '../errors.js'
 import { commandLine, inline, type Argv } from '../text/shell.js'
 
-// An error's message names CLI flags and commands, because people read it in terminals, logs and statuses. API clients
-// have neither, so Skep's own routes reword each remedy in the API's terms, and `skep` translates it back.
+// A remedy is the part of an error's message that tells the user what to do, such as "add --replace". Messages name CLI
+// flags and commands, because people read them in terminals, logs and statuses. API clients have neither, so Skep's own
+// routes reword each remedy in the API's terms (`inApiWords`), and `skep` translates it back (`inCliWords`).
 
-/** A parameter or member of the request. Its flag has the same name: `--leave-data` for `leaveData`. */
+/**
+ * Creates the remedy of repeating the request with a parameter or body member. Its flag has the same name:
+ * `--leave-data` for `leaveData`.
+ */
 export function option(name: string, values?: readonly string[]): ErrorRemedy {
   return {
     text: `\`${name}\`${values ? ` with ${values.join(' and ')}` : ''}`,
@@ -13,7 +17,10 @@ export function option(name: string, values?: readonly string[]): ErrorRemedy {
   }
 }
 
-/** Another operation. @param text says what to do, in place of "run COMMAND". */
+/**
+ * Creates the remedy of running another command.
+ * @param text tells API clients what to do, in place of "run COMMAND".
+ */
 export function otherStep(text: string, command: Argv): ErrorRemedy {
   return { text, command }
 }

@@ -40,7 +40,7 @@ export interface SkippedRun {
   readonly scheduledMs: number
   /** `overlap`: the previous run was still in progress. `late`: the catch-up window had passed. */
   readonly cause: 'overlap' | 'late'
-  /** The last run that started before it, or 0. */
+  /** The `iteration` of the last run that started before the skipped one, or 0. */
   readonly afterIteration: number
 }
 

@@ -29,8 +29,8 @@ export const formatBypass = (what: string): string =>
   `${what} would let the task bypass ${apiLabel}=discover: remove it, and reach the API only through a mount of ${dockerSocket}`
 
 /**
- * Rejects a spec with the label `skep.api` that would let its tasks get around the read-only Docker API.
- * Each node repeats the check, because only it knows its own paths, symlinks and volumes.
+ * Rejects a spec with the label `skep.api` that would let its tasks get around the read-only Docker API. Each node
+ * repeats the check, because only the node knows its own paths, symlinks and volumes.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: ServiceSpec): void {

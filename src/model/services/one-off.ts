@@ -1,3 +1,6 @@
+// `skep run SERVICE COMMAND` runs a one-off task, like `docker compose run`. It does so by creating a job whose spec is
+// derived from the service's spec.
+
 import { optionNames } from '../labels/container-options.js'
 import { getDataId, buildReplicaIdentity } from '../volumes/local-volumes.js'
 import { withDeclared } from '../volumes/mount-kinds.js'
@@ -14,7 +17,10 @@ export function isOneOff({ Labels }: ServiceSpec): boolean {
   return Labels?.[oneOffLabel] !== undefined
 }
 
-/** Whether the task gets the input of `skep run`. It starts only when that client has attached, so no prompt is lost. */
+/**
+ * Whether the task gets the input of `skep run`. Such a task starts only when that client has attached, so that no
+ * prompt is lost.
+ */
 export function isInteractive({
   serviceAnnotations,
   spec,
@@ -22,7 +28,10 @@ export function isInteractive({
   return spec.ContainerSpec?.OpenStdin === true && oneOffLabel in serviceAnnotations.labels
 }
 
-/** The labels that say how a container runs, and on which data. Others would give the job traffic, backups or a schedule. */
+/**
+ * The service's labels that the job inherits: those that say how a container runs, and on which data. Other labels
+ * would give the job traffic, backups or a schedule.
+ */
 const inheritedLabels = new Set([
   stackLabel,
   ...[
@@ -73,6 +82,7 @@ export function oneOffSpec(
         OpenStdin: false,
         ...changes,
         Env: [...variables.values()],
+        // Reverse proxies that discover containers by label would otherwise route requests to the job.
         Labels: labelsWhere(container.Labels, (key) => !/^(traefik|caddy)/i.test(key)),
         Mounts: Mounts.map((mount) => ({
           ...mount,

@@ -1,3 +1,7 @@
+// A release is one version of a service's spec, from which tasks are created. During an update, a service has several:
+// its current spec, the last one that worked (`good`), and any others that some replicas still run (`slotReleases`). A
+// `Service` is itself a `Release`, the current one.
+
 import type { GoodRelease, Release, Service, Task } from '../objects.js'
 import { isPaused } from './update-state.js'
 

@@ -3,12 +3,16 @@ import type { Route, Tls } from '../labels/http.js'
 import { readValidLabel, type Labels } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
 
-/** A site is a service with the label `skep.http`. A proxy is a Traefik with the label `skep.http.proxy`. */
+/**
+ * The model of Skep's built-in HTTPS reverse proxy. A site is a service with the label `skep.http`, such as
+ * `skep.http=shop.example.org:8080`. A proxy is a Traefik service with the label `skep.http.proxy`. Skep gives each
+ * proxy the routes and certificates of the sites.
+ */
 
 /** The network that sites and proxies join without naming it. It carries only connections from a proxy to a site. */
 export const proxyNetwork = { id: 'skephttp00000000000000000', name: 'skep-http' } as const
 
-/** The service of `skep http on`. */
+/** The name of the proxy service that `skep http on` creates. */
 export const proxyName = 'skep-http'
 export const defaultProxyMemoryBytes = 512 * 2 ** 20
 /** Where a proxy finds its routes. */
@@ -42,7 +46,7 @@ export interface UrlPrefix extends Pick<Route, 'host' | 'path'> {
   readonly redirectTo?: string
 }
 
-/** Lists a site's routes and redirected names. Each needs a claim and a certificate. */
+/** Lists a site's routes and redirected names. Each needs a certificate, and must not belong to another site. */
 export function listSitePrefixes(labels: Labels): readonly UrlPrefix[] {
   const prefixes = parseRoutes(labels).map(({ host, path }) => ({ host, path }))
   const redirectTo = prefixes.find(({ host }) => !isWildcardHost(host))?.host
@@ -150,7 +154,10 @@ export interface Sites {
   readonly thumbprint: string
 }
 
-/** `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority. */
+/**
+ * Why an order of a certificate has failed. `dns`: the host name does not lead to a proxy. `unreachable` and `refused`
+ * are about the certificate authority.
+ */
 export const orderFailures = ['dns', 'unreachable', 'refused'] as const
 export const siteFailures = ['no-proxy', 'port', 'unavailable', 'secret', 'auth', ...orderFailures] as const
 export const certificateStates = ['off', 'ordering', 'valid', 'missing', 'expired'] as const
@@ -198,7 +205,10 @@ export type SiteState = CertificateState & {
   readonly errorStatus?: number
 }
 
-/** Returns a site that refuses every client. It keeps its routes, or another site could serve its protected paths. */
+/**
+ * Returns a site that refuses every client. The site keeps its routes, because otherwise another site could serve its
+ * protected paths.
+ */
 export function closedSite({
   serviceId,
   name,

@@ -93,7 +93,7 @@ export const dummyTemplateContext: TemplateContext = {
 /**
  * Expands the templates in a container spec: the host name, environment values, mount sources and targets, and the
  * labels and driver options of volumes.
- * @param readSecret returns the text of a mounted secret, by its ID. Managers have no need for it.
+ * @param readSecret returns the text of a mounted secret, by its ID. Managers omit it.
  * @throws {TemplateError} with Go's message, prefixed with the field that failed.
  * Behaviour: moby/swarmkit template/expand.go.
  */
@@ -107,7 +107,7 @@ export function expandContainerSpec(
   const expand = expander(struct, steps, functions)
   const expandValue: Expand = (source) => {
     if (!secretAction.test(source)) return expand(source)
-    // Any other action could quote the value in an error, which viewers can read.
+    // Any other template action could quote the secret in an error message, which users without access to it can read.
     if (!hasOnlyPlaceholders(source))
       throw new Error('a variable with a secret may have only plain placeholders, such as {{secret "key"}}')
     return expander(struct, steps, { ...functions, secret: mountedSecret(spec, readSecret) })(source)
@@ -184,6 +184,7 @@ function expandMount(mount: Mount, expand: Expand): Mount {
   }
 }
 
+/** Calls `run`, and prefixes any error with the name of the field that was being expanded. */
 function within<T>(where: string, run: () => T): T {
   try {
     return run()

@@ -52,6 +52,7 @@ interface Judgeable {
   readonly updateStatus?: { readonly state: UpdateState; readonly verdict?: string }
 }
 
+/** Whether an update first replaces one task (the canary), and compares its error rate with the old tasks' rate. */
 export const isJudgedByTraffic = ({ spec }: Judgeable): boolean =>
   spec.Labels?.['skep.update.errors'] !== undefined
 

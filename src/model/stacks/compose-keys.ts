@@ -1,4 +1,5 @@
-// Names the fields of a service spec as a Compose file does. The dashboard bundles this file.
+// Maps the fields of a service spec to the keys of a Compose file, so that errors and plans can use the names that the
+// user wrote. For example, `EndpointSpec.Ports` is `ports`. The dashboard bundles this file.
 
 function listUpdateKeys(field: string, key: string): Record<string, string> {
   return {
@@ -150,7 +151,7 @@ export function findComposeKey(path: string): string | undefined {
 export function nameField(path: string): string {
   const name = otherNames.get(path) ?? findComposeKey(path)
   if (name === undefined) return path
-  // Only labels need the prefix, because containers have labels too.
+  // Drop the prefix `deploy.`, except from `deploy.labels`, which would be confused with the container's `labels`.
   const shortName = name.replace(/^deploy\.(?!labels)/, '')
   if (composeKeys.has(path)) return shortName
   // A position in a list is left out, because the spec may have another order than the file.

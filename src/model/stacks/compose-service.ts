@@ -1,5 +1,5 @@
-// The defaults that a service gets from `skep deploy`. They stay out of its spec, so that a stack of `docker stack
-// deploy` can be taken over without new tasks.
+// The defaults that a service gets from `skep deploy`. They are not written into its spec, so that `skep deploy` can
+// take over a stack from `docker stack deploy` without replacing its tasks.
 import { createHash } from 'node:crypto'
 import { isDockerSocket } from '../services/docker-socket.js'
 import type { Task } from '../objects.js'
@@ -14,8 +14,9 @@ export function mayComplete({ origin, spec }: Pick<Task, 'origin' | 'spec'>): bo
 }
 
 /**
- * Returns the host name that all tasks of a replica share, such as `shop-broker-1-3fa9c2d1`, if they keep files.
- * Applications such as RabbitMQ name their data after it. The hash makes it unique among services.
+ * Returns the host name that all tasks of a replica share, such as `shop-broker-1-3fa9c2d1`, if they keep files. The
+ * name must be stable, because applications such as RabbitMQ name their data after the host. The hash makes it unique
+ * among services.
  */
 export function keptHostname(task: ComposeTask): string | undefined {
   const { origin, spec, serviceAnnotations, slot, nodeId } = task

@@ -58,7 +58,8 @@ export function findExplicitName(task: Annotated): string | undefined {
   const name = labels[containerNameLabel]
   const stack = labels[stackLabel] ?? ''
   if (name === formatDefaultName(task, stack, 1)) return undefined
-  // Otherwise a deployer could receive the requests that an administrator's scripts send to a name such as `db`.
+  // A deployer (a user who is confined to a stack) gets only names with that stack's prefix. Otherwise the deployer
+  // could receive the requests that an administrator's scripts send to a name such as `db`.
   if (confinedLabel in labels && !isNamedAfter(stack, name ?? '')) return undefined
   return name
 }

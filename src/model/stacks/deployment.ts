@@ -1,3 +1,6 @@
+// The progress and the result of a deployment, which is one run of `skep deploy` for a stack. The leader follows each
+// deployment until it reaches a verdict: the deployment has either converged or failed.
+
 /**
  * A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. It is
  * `untracked` if the services were changed one by one, so that it has no `Attempt`.
@@ -68,13 +71,16 @@ export interface Pruned {
   readonly obstacle?: string
 }
 
-/** One run of an entry in a stack's history. The API calls it a deployment. */
+/**
+ * One run of a deployment. An entry in a stack's history (`Deployment`) has several if the same specs were deployed
+ * again. The API calls each attempt a deployment.
+ */
 export interface Attempt {
   /** The ID of the entry, a dot, and a random part, because the numbers start again after a stack is removed. */
   readonly id: string
   readonly author?: string
   readonly message?: string
-  /** Only `running` ever changes. */
+  /** Every state except `running` is final. */
   readonly state: 'running' | 'done' | 'failed' | 'superseded'
   readonly startedAtUnixMs: number
   /** The time from `startedAtMs` to the verdict. */
@@ -100,7 +106,10 @@ export interface Attempt {
   readonly lastGood?: number
   /** Set if it returns the stack to an earlier deployment. */
   readonly isRollback?: true
-  /** Set if a deployer has begun it. The writes that follow from it must then pass `findObstacleToDeployer`. */
+  /**
+   * Set if a user with the role `deploy` has begun the deployment. The writes that follow from it must then pass
+   * `findObstacleToDeployer`.
+   */
   readonly byDeployer?: true
   /** Set if its failure keeps the waiting services from starting, even once their dependencies are met. */
   readonly isHalted?: true

@@ -3,11 +3,14 @@ import { getHostname, type Node, type Task } from '../objects.js'
 import { neverStarted, type TaskFailure } from './task-failure.js'
 import { taskStateName } from './task-state.js'
 
-/** The words with which Docker begins a task's error. They only repeat its exit code and its `failure`. */
+/**
+ * The prefixes of Docker's task errors. They are removed, because they only repeat the task's exit code and its
+ * `failure`.
+ */
 const dockersWords =
   /^(task: non-zero exit \(-?\d+\)(: )?)?(dockerexec: unhealthy container|starting container failed: )?/
 
-/** Says how a task has ended, to follow the name of its service: `exited with code 1 on host-1`. */
+/** Describes how a task has ended, as a phrase to put after the name of its service: `exited with code 1 on host-1`. */
 export function describeTaskEnd({ status }: Task, node: Node | undefined): string {
   const { state, err, message, failure, container } = status
   const end = { state: taskStateName(state), error: err || message, failure, exitCode: container?.exitCode }

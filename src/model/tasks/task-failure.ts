@@ -1,7 +1,10 @@
 /**
- * The causes of a task's failure on which remedies depend: its node could not get the `image`, the engine could not
- * `start` the container's process, the kernel killed the container for lack of `memory`, or the container was `lost` in
- * a reboot or removed. A task that is `unhealthy` may not have ended, because `skep deploy` lets it finish its start.
+ * The causes of a task's failure that Skep tells apart, in order to suggest a remedy:
+ * - `image`: the node could not get the image.
+ * - `start`: the engine could not start the container's process.
+ * - `memory`: the kernel killed the container for lack of memory.
+ * - `lost`: the container was lost in a reboot, or removed.
+ * - `unhealthy`: the health check failed. The task may not have ended, because `skep deploy` lets it finish its start.
  */
 export const taskFailures = ['image', 'start', 'memory', 'lost', 'unhealthy'] as const
 export type TaskFailure = (typeof taskFailures)[number]

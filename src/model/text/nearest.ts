@@ -10,7 +10,7 @@ export function findSimilarNames(wanted: string, names: Iterable<string>): reado
     .map(({ name }) => name)
 }
 
-/** Returns the fraction of letter pairs that two names have in common, from 0 to 1. */
+/** Returns the fraction of adjacent letter pairs that two names have in common, from 0 to 1 (the Dice coefficient). */
 function similarity(a: string, b: string): number {
   const listPairs = (name: string) => {
     const text = `.${name.slice(0, comparedCharacters)}`

@@ -4,8 +4,8 @@
  */
 
 /**
- * Replaces a line break in untrusted text, so that it stays distinct from the line breaks that Skep prints. Unicode
- * reserves this code point for a program's internal use.
+ * A placeholder for a line break in untrusted text, which keeps it distinct from the line breaks that Skep prints.
+ * Unicode reserves this code point for a program's internal use.
  */
 export const foreignLineBreak = '\ufdd0'
 

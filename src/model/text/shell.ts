@@ -8,7 +8,7 @@ type Options = Readonly<Record<`-${string}`, string | boolean | undefined>>
 
 /**
  * Builds a command of `docker` or `skep`, in which no name can be mistaken for an option.
- * @param words Skep's own words, separated by spaces. They must not contain a name.
+ * @param words the fixed part of the command, separated by spaces. It must not contain a name that a user has chosen.
  * @param parts the operands and the options, in their order.
  * @example argv('skep volume forget', name, { '--node': hostname })
  */

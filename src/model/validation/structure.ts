@@ -4,7 +4,7 @@
  * longer than most commands.
  */
 export interface Structure {
-  /** Any value, if absent. */
+  /** If absent, any value matches. */
   readonly type?: 'object' | 'array' | 'string' | 'number' | 'integer' | 'boolean' | undefined
   readonly nullable?: boolean | undefined
   readonly required?: readonly string[] | undefined
@@ -13,7 +13,7 @@ export interface Structure {
   readonly items?: Structure | undefined
 }
 
-/** Describes the first place where a value lacks a structure, such as `/Spec/Name must be string`. */
+/** Describes the first place where a value does not match a structure, such as `/Spec/Name must be string`. */
 export function findMismatch(structure: Structure, value: unknown, path = ''): string | undefined {
   const { type, nullable, required = [], properties = {}, items } = structure
   if (type === undefined || (value === null && nullable === true)) return undefined

@@ -5,8 +5,9 @@ import { argv, inline } from '../text/shell.js'
 import { formatTime } from '../text/time.js'
 
 /**
- * The last step of the data rule: before a task starts, its node compares the files on its disk with what the managers
- * have recorded. See `worker/data/DESIGN.md`.
+ * Keeps a task from starting on the wrong data, such as an emptied or outdated volume. While a task uses a directory,
+ * its node writes a marker (an ID and a time) into the directory's extended attributes, and the managers record the
+ * newest marker. Before a task starts, its node compares the directory with that record. See `worker/data/DESIGN.md`.
  */
 
 /** A volume or host path, as its node sees it. */
@@ -20,11 +21,14 @@ export interface DataFacts {
   readonly hasFiles?: boolean
   /** Set for a directory without a marker: whether it has nothing but `lost+found`, dot files and empty directories. */
   readonly isBlank?: boolean
-  /** Set for an anonymous volume that has no content apart from its image's. Only the leader's call reports it. */
+  /**
+   * Set for an anonymous volume that has no content apart from its image's. Reported only when the leader asks the
+   * node.
+   */
   readonly isUnwritten?: boolean
   /** The marker on the directory. */
   readonly marker?: Omit<DataMarker, 'hasFiles'> & { readonly id: string }
-  /** A running container that mounts it writable, and is not a task of this node. */
+  /** The name of a running container that mounts the volume or path writable, and is not a task of this node. */
   readonly writer?: string
 }
 

@@ -1,3 +1,6 @@
+// Finds and names the mounts that keep files on a node's own disk: named local volumes and bind mounts. The scheduler
+// needs them to keep a replica on the node that has its data. One node's files of one volume are called a copy.
+
 import { posix } from 'node:path'
 import { tryOr } from '../../env/expected-errors.js'
 import { byText } from '../../env/order.js'
@@ -206,7 +209,10 @@ const anyNode = {
   platform: { Architecture: '{{.Node.Platform.Architecture}}', OS: '{{.Node.Platform.OS}}' },
 }
 
-/** Expands all placeholders but those of the node and the task's ID. Returns '' if the template is invalid. */
+/**
+ * Expands the template in a mount's source, except the placeholders for the node and for the task's ID. Returns '' if
+ * the template is invalid.
+ */
 function expandSource(source: string, replica: ReplicaIdentity): string {
   if (!source.includes('{{')) return source
   const context = taskTemplateContext({ ...replica, id: anyTaskId }, anyNode)

@@ -1,6 +1,6 @@
 /**
  * Keeps all tasks away from one node's copy of a volume. Running tasks are stopped, and their replacements wait. Only
- * the owner releases a lock.
+ * the backup or move that has taken a lock releases it.
  */
 export type VolumeLock = BackupLock | MoveLock
 

@@ -1,4 +1,6 @@
-// Each local mount is data or scratch. `manager/data/DESIGN.md` says what follows from that.
+// Classifies each local mount as data or scratch. A task must run on the node that has the files of its data mounts,
+// and waits if that node is down. It can do without the files of a scratch mount, such as a cache. The labels
+// `skep.data` and `skep.scratch` override the defaults. See `manager/data/DESIGN.md`.
 import { memoize } from '../../env/memoize.js'
 import { readValidLabel } from '../labels/index.js'
 import { isTemplate, listSpecMounts, volumeKey, type LocalMount } from './local-volumes.js'
@@ -38,7 +40,8 @@ export function isData(
 
 /**
  * Whether several replicas mount a volume under one name, and nothing says which of them owns a node's copy. In Docker,
- * any replica takes any copy, so such a volume holds logs or a cache. `skep deploy` always sets `skep.volume-copies`.
+ * any replica takes any copy, so such a volume probably holds logs or a cache. This never applies to services of `skep
+ * deploy`, which always sets `skep.volume-copies`.
  */
 function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
   const { Mode, TaskTemplate, Labels } = spec
@@ -68,7 +71,7 @@ export function listCommonVolumeKeys(spec: ServiceSpec): readonly string[] {
     .map(volumeKey)
 }
 
-/** Adds container paths, or `all`, to one of the two labels. */
+/** Adds container paths, or `all`, to the label `skep.data` or `skep.scratch`. */
 export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readonly string[]): ServiceSpec {
   if (targets.length === 0) return spec
   const name = `skep.${kind}` as const

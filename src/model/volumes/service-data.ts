@@ -1,3 +1,6 @@
+// Describes where services keep data. A deployment uses this to notice when a new spec would leave data behind, for
+// example because it drops or renames a volume.
+
 import { posix } from 'node:path'
 import { tryParseJson } from '../text/json.js'
 import { listSpecMounts, getMountTarget } from './local-volumes.js'

@@ -37,7 +37,8 @@ const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 const unrecorded = /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize))$/
 
 /**
- * Requests that are part of a build, which has its own audit record. They send the client's files and store the image.
+ * Requests that get no audit record if they succeed, because they are part of a build, which has its own record. They
+ * send the client's files and store the image.
  */
 const besideBuild = ['POST /session', 'POST /skep/v1/images/store']
 /** buildx connects several times for one build. Within this time, a caller's connections share a record. */
@@ -62,7 +63,8 @@ export class AccessCheck {
   }
 
   /**
-   * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
+   * Admits a request. A caller without a user's certificate is an administrator of the host. It is admitted without
+   * asking the leader, so that it can work while the swarm has no quorum.
    * @param reply undefined for an upgrade. If an upgrade is refused, serve it again as a plain request, so that the
    * refusal gets an audit record.
    * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of

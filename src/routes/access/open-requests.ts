@@ -17,7 +17,7 @@ interface OpenRequest {
   readonly response: ServerResponse | undefined
 }
 
-/** Ends the streams of users who are removed or expire. */
+/** Closes the open requests of a user, such as followed logs and shells, once the user is removed or has expired. */
 export class OpenRequests {
   readonly #env: Env
   readonly #swarm: SwarmBackend
@@ -56,8 +56,8 @@ export class OpenRequests {
 
 /** @param manager undefined if this manager cannot reach the leader. */
 function mayStayOpen({ access, response }: OpenRequest, manager: ManagerBackend | undefined): boolean {
-  // This manager would not learn that the user was removed, so it ends all streams. A request that has no response yet
-  // may stay, because its write checks the user again.
+  // Without the leader, this manager would not learn that the user was removed, so it ends all streams. A request that
+  // has no response yet may stay, because its write checks the user again.
   if (manager === undefined) return response?.headersSent === false
   // `getRestriction` throws if the user is gone. The user's next request gets the reason.
   return tryOr(false, () => manager.access.getRestriction(access.caller) === access.restriction)

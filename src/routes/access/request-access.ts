@@ -18,7 +18,10 @@ import type { ApiRole } from '../schema/operation.js'
 export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs'> {
   /** Writes as the caller, with its checks and audit records. */
   readonly control: Control
-  /** The whole store, for the scheduler. A text from it may name only what `RequestAccess.visibility` includes. */
+  /**
+   * The whole store, which a preview of the scheduler's decisions needs. A message built from it may name only the
+   * stacks that `RequestAccess.visibility` includes.
+   */
   readonly wholeView: View
 }
 
@@ -39,7 +42,7 @@ const noManagers: Managers = {
 /** Identifies the caller of one request, and gives the route access to the swarm with that caller's rights. */
 export class RequestAccess {
   readonly caller: ApiCaller
-  /** Set for a viewer or deployer. */
+  /** The limits of a user with the role `view` or `deploy` (a viewer or deployer). Undefined for an administrator. */
   readonly restriction: Restriction | undefined
   /** Describes the request in its audit record, if the route knows more than the URL shows. */
   attempt: AuditAttempt | undefined
@@ -64,7 +67,8 @@ export class RequestAccess {
   }
 
   /**
-   * Creates the access of a task that uses the discovery socket. It never reaches a manager, even on a manager's host.
+   * Creates the access of a task that uses the discovery socket, the read-only API for `skep.api=discover`. It never
+   * reaches a manager, even on a manager's host.
    */
   static ofTask(taskId: string, discovered: Discovered | undefined): RequestAccess {
     const access = new RequestAccess(noManagers, { name: taskId, from: 'discovery socket' })

@@ -1,3 +1,7 @@
+// A task with the label `skep.api=discover`, such as Traefik, gets a restricted Docker socket that only lists redacted
+// services, tasks, networks and nodes. This file admits the requests on that socket, and limits the load that they
+// cause.
+
 import type { FastifyReply } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { hasBody, countPendingResponses } from '../../env/http-limits.js'

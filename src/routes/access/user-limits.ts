@@ -11,8 +11,8 @@ import { getCloseSignal } from '../http/stream.js'
 import type { TaskCaller } from './task-requests.js'
 
 /**
- * The limits of each viewer or deployer on each manager. They must allow a large deployment, because Docker's clients
- * do not retry.
+ * The request limits of each user with the role `view` or `deploy`, on each manager. They must allow a large
+ * deployment, because Docker's clients do not retry.
  */
 export const userLimits = { requestsPerMinute: 6000, openRequests: 128 } as const
 
@@ -39,7 +39,8 @@ export class UserLimits {
 
   /**
    * Counts a request, which stays open until its response or connection closes.
-   * @param reply undefined for an upgrade. That bypasses Fastify, so it only counts as open.
+   * @param reply undefined for an upgrade. An upgrade bypasses Fastify, so it counts as an open request, but not
+   * towards the rate limit.
    * @throws {SwarmError} ResourceExhausted, after setting `Retry-After`.
    */
   async admit(

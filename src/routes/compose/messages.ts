@@ -4,7 +4,7 @@ import type { ObjectPaths } from '../../compose/refusals.js'
 import type { ServiceNote } from '../../compose/service-note.js'
 import type { SwarmError } from '../../model/errors.js'
 
-/** The first message of skepd. */
+/** The first message that skepd sends to the process. */
 export interface TranslationJob {
   readonly stack: string
   /** The request's body, unchecked. */
@@ -37,7 +37,9 @@ interface ApiQuestion extends Pick<EngineRequest, 'method' | 'path' | 'headers'>
   readonly json: Buffer | undefined
 }
 
-/** Asks skepd to pull an image as a deployer's task would, and to inspect it. */
+/**
+ * Asks skepd to pull and inspect an image. A user with the role `deploy` may not call the engine's image routes itself.
+ */
 export interface ImageQuestion {
   readonly image: string
   readonly login: string | undefined

@@ -25,7 +25,11 @@ import type {
 /** The time limit of a translation, including the wait for a free process and the image pulls. */
 const longestMinutes = 15
 
-/** Turns the Compose models of a manager's callers into specs. */
+/**
+ * Turns the Compose models in API requests into service specs. Each model is untrusted, so it is translated in a child
+ * process with limits on CPU time and memory. The child asks skepd for anything that it needs from the swarm, and skepd
+ * responds with the rights of the API's caller.
+ */
 export class Translator {
   readonly #context: RouteContext
   /** The caller of each running process: a deployer's name, or undefined for an administrator. */
@@ -95,7 +99,10 @@ export class Translator {
     )
   }
 
-  /** Pulls and inspects an image. As for its tasks, a deployer must be able to pull the image, or know its digest. */
+  /**
+   * Pulls and inspects an image. A cached image is used only if the reference has a digest. So, as with their tasks,
+   * deployers can only reach images that they may pull or whose digest they know.
+   */
   async #inspect({ image, login }: ImageQuestion, signal: AbortSignal): Promise<EngineResponse> {
     const {
       engine,

@@ -8,8 +8,9 @@ import type { ContainerRewriter, InspectedContainer, ListedContainer } from './r
 const maxPorts = 100
 
 /**
- * Shows a Compose service's `expose` and the targets of its `ports` as exposed ports, where proxies look for them. The
- * engine does not get them, because the agent would then wait for a port that the container may never open.
+ * Shows a Compose service's `expose` and the targets of its `ports` as exposed ports, where proxies look for them.
+ * These ports are not set on the real container, because the agent would then wait for a port that the container may
+ * never open.
  */
 export function createExposedPortRewriter({ names }: RouteContext): ContainerRewriter {
   const indexTasks = () => new Map(names.listLocal().map(({ task }) => [task.id, task]))
