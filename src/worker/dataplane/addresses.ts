@@ -3,9 +3,9 @@ import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, countAddresses } from
 import { reservedPrefix6 as prefix6 } from '../../model/networks/reserved-ranges.js'
 
 /**
- * The internal addresses that Skep uses for traffic between nodes. The IPv4
- * ranges are in 240.0.0.0/4, which Linux routes normally but user networks cannot use. The IPv6 ranges share one unique
- * local (ULA) prefix.
+ * The internal addresses that Skep uses for traffic between nodes (the data path). A node's addresses are computed from
+ * its `index`, the number that the managers assign to it. The IPv4 ranges are in 240.0.0.0/4, which Linux routes
+ * normally but user networks cannot use. The IPv6 ranges share one unique local (ULA) prefix.
  */
 
 export const loopbackSubnet = '127.0.0.0/8'

@@ -18,7 +18,7 @@ export class BootFile<T> {
   readonly #changes = new Coalescer(() => this.#save())
   #state: T | undefined
 
-  /** @param schema describes as much of `T` as its reader needs to trust. */
+  /** @param schema describes the fields of `T` that are validated when the file is read. It may omit the others. */
   constructor(env: Pick<Env, 'log'>, path: string, schema: TSchema) {
     this.#env = env
     this.#path = path

@@ -111,8 +111,8 @@ interface Reservation {
 const failedOpenMs = 60_000
 
 /**
- * How long the rules of a drained container may outlive it. Tasks that stop together then share one call of `nft`,
- * instead of waiting for each other's (`npm run bench -- --suite daily`).
+ * How long to delay removing the nftables rules of a stopped container that already gets no traffic. Tasks that stop
+ * together then share one call of `nft`, instead of waiting for one call each (`npm run bench -- --suite daily`).
  */
 const drainedCleanupMs = 200
 
@@ -127,15 +127,24 @@ const shareGatewayAddress = (a: LocalEndpoint, b: LocalEndpoint) =>
   b.networkId === gatewayNetworkId &&
   a.addresses.some((address) => b.addresses.includes(address))
 
+/**
+ * Implements `DataPath` with the Linux kernel. It combines the network state that the managers send (the tables) with
+ * this node's containers, computes the desired state (the plan) of each network namespace, and applies it.
+ *
+ * Each namespace is called a part. There is one for each overlay network, one for the host, and the gateway namespace,
+ * which routes between the containers and the host and load-balances published ports.
+ */
 export class KernelDataPath implements DataPath {
   readonly #env: Env
   readonly #addr: string
   readonly #dns: DnsSupervisor | undefined
+  /** The IDs of the local tasks that DNS lists before the managers know that they have started. */
   readonly #announced = new Set<string>()
   readonly #kernel: Kernel
   readonly #facts: HostFacts
   readonly #tunnel: Tunnel
   readonly #file: BootFile<LocalState>
+  /** Releases the lock that lets only one process change the host's network. */
   readonly #release: () => void
   readonly #hostReads = new SerialQueue()
   readonly #gateway: SavedGateway
@@ -155,6 +164,7 @@ export class KernelDataPath implements DataPath {
   #tables: NetworkTables | undefined
   /** Caches the result of `filterUsableNodes` for the latest node table. */
   #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
+  /** The IDs of the nodes that do not respond to probes. */
   #silent: ReadonlySet<string> = new Set()
   /** The networks that exist on the engine, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
@@ -306,7 +316,10 @@ export class KernelDataPath implements DataPath {
     return settings
   }
 
-  /** Applies the plans of these parts. Then configures the host's end of the uplink, if that was missing so far. */
+  /**
+   * Applies the plans of these parts. Applying the gateway namespace creates the uplink, its veth pair to the host. If
+   * the host's end was missing until now, this also configures that end.
+   */
   async #apply(ids: readonly string[]): Promise<void> {
     await this.#parts.apply(ids)
     const device = this.gateway?.device
@@ -360,7 +373,7 @@ export class KernelDataPath implements DataPath {
     await this.#resetStalledProxies(ingressTable(before), ingressTable(tables))
   }
 
-  /** Never rejects, because a container with its old MTU still works. Each sweep tries again. */
+  /** Never rejects, because a container with its old MTU still works. `#maintain` tries again. */
   async #updateContainerMtus(): Promise<void> {
     if (this.#tables === undefined) return
     for (const network of this.networks()) {
@@ -372,8 +385,8 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Resets the connections to stalled proxies. A browser reuses one connection, so only a reset sends it to another
-   * proxy.
+   * Resets the connections to tasks of Skep's HTTP proxy that have stopped serving, for example because they are
+   * frozen. A browser reuses one connection, so only a reset sends it to another proxy.
    */
   async #resetStalledProxies(before: NetworkTable | undefined, now: NetworkTable | undefined): Promise<void> {
     const { gateway } = this
@@ -467,15 +480,15 @@ export class KernelDataPath implements DataPath {
 
   /** Cleans up after the containers that previously had a new endpoint's addresses or host ports. */
   async #vacate(endpoint: LocalEndpoint): Promise<void> {
-    // The engine chooses these addresses, so it has already disconnected the other container.
+    // The engine assigns gateway addresses. If it reuses one, it has already disconnected the previous owner.
     for (const other of this.endpoints()) if (shareGatewayAddress(endpoint, other)) await this.#discard(other)
     await this.#discardEnded()
     for (const stale of this.#staleConnections(endpoint)) stale.handOut(endpoint.addresses)
   }
 
   /**
-   * Removes the endpoints of containers that ended while skepd was down. The engine retries its notification only for a
-   * while.
+   * Removes the endpoints of containers that ended while skepd was down. The engine may never report them, because it
+   * retries its call to the network plugin only for a while.
    */
   async #discardEnded(): Promise<void> {
     if (this.#tables === undefined) return
@@ -529,7 +542,8 @@ export class KernelDataPath implements DataPath {
   async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
-    // Otherwise a container that someone starts again would wait for its task's DNS record, which is gone for good.
+    // Withdraw the task. Otherwise, if someone restarts its container by hand, `attach` would wait for a DNS record of
+    // the task that will never arrive.
     if (endpoint.taskId !== undefined && endpoint.networkId !== gatewayNetworkId)
       this.withdraw(endpoint.taskId)
     const update = () => Promise.all([this.#apply(this.#partsWith(endpoint)), this.#updateDns()])
@@ -780,7 +794,7 @@ export class KernelDataPath implements DataPath {
     const { gateway } = this
     if (gateway === undefined || this.#isUnused) return undefined
     const usable = this.#hostIpv6 ? gateway : withoutIpv6(gateway)
-    // A starting container does not matter to these parts until it has its gateway endpoint.
+    // A starting container does not affect those two plans until it has its gateway endpoint.
     const endpoints = this.endpoints()
     const sandboxes = new Set(
       endpoints.filter(({ networkId }) => networkId === gatewayNetworkId).map(({ sandbox }) => sandbox),
@@ -849,7 +863,10 @@ export class KernelDataPath implements DataPath {
     return { ...this.#tunnel.plan(host), isIncomplete }
   }
 
-  /** Reserves the published ports. Returns the last reservation if it still fits, so that its rules are reused too. */
+  /**
+   * Reserves the published ports. Returns the last reservation if the ports and the gateway are unchanged, so that its
+   * rules are reused too.
+   */
   #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
     const last = this.#reservation
     const gateway = input?.gateway

@@ -1,10 +1,16 @@
 import { formatIp, parseIp, parseIpSubnet, withoutPrefix } from '../../model/networks/ip.js'
 import { isIpv6, minIpv6Mtu } from './addresses.js'
 
+/**
+ * Parses the settings of the gateway network, `docker_gwbridge`, which connects this node's containers to the host.
+ * Skep implements it without a bridge: containers connect to a network namespace of Skep's (the gateway namespace), and
+ * one veth pair leads from there to the host.
+ */
+
 /** Docker attaches a container to the network with this name if none of its other networks has a gateway. */
 export const gatewayNetworkName = 'docker_gwbridge'
 
-/** The settings of `docker_gwbridge`, as the user or the engine chose them, in the spelling of Docker's API. */
+/** The settings of `docker_gwbridge`, as the user or the engine chose them, with the field names of Docker's API. */
 export interface GatewaySettings {
   readonly Config: readonly GatewayRange[]
   /** The options of Docker's bridge driver. */
@@ -30,7 +36,7 @@ export interface Gateway {
   readonly subnets: readonly [GatewaySubnet, ...GatewaySubnet[]]
   /** Whether containers may connect to each other at their addresses in this network. */
   readonly connectsContainers: boolean
-  /** The host's address for host-mode ports that name none. Absent means all addresses. */
+  /** The host's address for host-mode ports that specify no address. Absent means all addresses. */
   readonly bindAddress?: string
 }
 
@@ -40,7 +46,10 @@ export interface GatewaySubnet {
   readonly gateway: string
   /** The address of the gateway namespace, without prefix length. */
   readonly router: string
-  /** The source that the host gives outgoing packets: its interface's address, a fixed one, or the container's own. */
+  /**
+   * The source address of packets that leave the host: the address of the outgoing interface (`masquerade`), a fixed
+   * address, or the container's own (`unchanged`).
+   */
   readonly source: 'masquerade' | { readonly address: string } | 'unchanged'
 }
 
@@ -62,7 +71,7 @@ export function parseGateway(settings: GatewaySettings): Gateway {
   const bindAddress = Options[bridgeOption('host_binding_ipv4')] ?? ''
   return {
     settings,
-    // The name becomes part of sysctl keys and of rules.
+    // Accept only a simple name, because it becomes part of sysctl keys and firewall rules.
     device: /^\w[\w-]{0,14}$/.test(name) ? name : gatewayNetworkName,
     mtu,
     subnets: range6 === undefined ? [subnet4] : [subnet4, parseGatewaySubnet(range6, Options)],
@@ -75,6 +84,7 @@ function parseGatewaySubnet(range: GatewayRange, options: GatewaySettings['Optio
   const { Subnet: subnet, Gateway: given = '', AuxiliaryAddresses = {} } = range
   const family = isIpv6(subnet) ? 6 : 4
   const gateway = withoutPrefix(given) || offsetAddress(subnet, 1)
+  // The gateway namespace gets the lowest address that is not taken.
   const taken = [gateway, ...Object.values(AuxiliaryAddresses)].map((address) => parseIp(address)?.value)
   let offset = 1
   while (taken.includes(parseIp(offsetAddress(subnet, offset))?.value)) offset++

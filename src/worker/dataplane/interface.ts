@@ -41,7 +41,8 @@ export interface DataPath {
 
   /**
    * Saves the settings, and creates the gateway namespace and its link to the host in the background. Published ports
-   * need them. New settings replace both, so no container may use the old ones.
+   * need both. Changed settings recreate the namespace and the link, so no container may still use the old gateway
+   * network.
    * @throws {RangeError} if the settings have no IPv4 subnet.
    */
   setGateway(settings: GatewaySettings): Promise<void>
@@ -84,9 +85,12 @@ export interface DataPath {
   /** Undoes `announce` for a task that has ended. This takes effect with the next DNS update. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
-  /** Whether another process has deleted the endpoint's interface. Only a new container gets a new one. */
+  /**
+   * Whether another process has deleted the endpoint's interface. The interface cannot be restored, so the container
+   * must be replaced.
+   */
   isLost(endpoint: LocalEndpoint): boolean
-  /** Whether any task of a site gets new requests from the proxies. */
+  /** Whether Skep's HTTP reverse proxies send new requests to any task of this service. */
   servesSite(serviceId: string | undefined): boolean
   /** Returns the networks that have containers on this node. */
   networks(): readonly DataPathNetwork[]

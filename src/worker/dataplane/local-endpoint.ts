@@ -41,4 +41,5 @@ export interface PortMapping {
   readonly hostAddr?: string
 }
 
+/** The `networkId` of the gateway network (`docker_gwbridge`), which connects containers to the host. */
 export const gatewayNetworkId = 'gateway'

@@ -34,7 +34,7 @@ class NoDataPathError extends Error {
 
 /** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
 export class NodeNetwork {
-  /** Undefined if this host cannot have one. `description` then has the reason. */
+  /** Undefined if this host cannot run overlay networks. `description` then has the reason. */
   readonly dataPath: DataPath | undefined
   readonly #opened: DataPath | NoDataPathError
   readonly #plugin: NetworkPlugin | undefined
@@ -42,7 +42,7 @@ export class NodeNetwork {
   /** Makes this host respond to the managers' probes. Undefined on a host without overlay networking. */
   readonly #responder: ProbeResponder | undefined
   readonly #applied = new Condition()
-  /** The tasks of the ingress network, as the kernel has them. */
+  /** The tasks of the ingress network in the network state that was applied last. */
   #routed: NetworkTable['endpoints'] | undefined
   #tables: NetworkTables | undefined
   #onSilent: (nodeIds: ReadonlySet<string>) => void = () => undefined
@@ -66,7 +66,7 @@ export class NodeNetwork {
   /**
    * Opens the data path and starts the network plugin. Call it before the engine starts.
    * @param stateDir is created if it does not exist.
-   * @param runDirectory has the locks. Default: `/run`.
+   * @param runDirectory the directory for lock files. Default: `/run`.
    */
   static async open(env: Env, stateDir: string, runDirectory?: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
@@ -128,7 +128,7 @@ export class NodeNetwork {
     })
   }
 
-  /** Waits until the routing mesh of this host leads to these tasks, if the host has one. */
+  /** Waits until this host's routing mesh sends traffic to these tasks. Returns at once without an ingress network. */
   untilRouted(taskIds: readonly string[], signal: AbortSignal): Promise<void> {
     const isRouted = (id: string) => this.#routed === undefined || this.#routed.get(id)?.serving === true
     return this.#applied.until(() => taskIds.every(isRouted), signal)
@@ -184,8 +184,8 @@ export async function openDataPath(options: KernelDataPathOptions, runDirectory 
 }
 
 /**
- * Takes the lock that lets only one process change the host's network. Only root can take it, or any other lock that
- * the data path needs.
+ * Takes the lock that lets only one process change the host's network. Also restricts the lock directories to root, so
+ * that no other user can block the data path by holding a lock.
  * @param runDirectory the host's `/run`.
  * @returns a function that releases the lock, or undefined if another process holds it.
  */

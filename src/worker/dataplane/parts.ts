@@ -71,7 +71,7 @@ export class Parts {
     return this.#failures
   }
 
-  /** The optional parts that the kernel refused, such as a peer or IPv6. The rest of their namespaces works. */
+  /** The optional settings that the kernel refused, such as a peer or IPv6. The rest of each namespace works. */
   get refused(): readonly Drift[] {
     return [...this.#parts].flatMap(([networkId, { namespace }]) =>
       namespace.refused.map((what) => ({ networkId, what })),

@@ -39,7 +39,10 @@ export class SavedGateway {
     return this.#current
   }
 
-  /** False while `current` is only what an earlier skepd saved. The node may have lost its swarm since then. */
+  /**
+   * Whether `open` has been called since skepd started or since `close`. Until then, `current` comes from the file and
+   * may be obsolete, because the node may no longer be in a swarm.
+   */
   get isOpen(): boolean {
     return this.#isOpen
   }

@@ -4,8 +4,8 @@ import { tryParseJson } from '../../model/text/json.js'
 import type { Shape } from '../../model/validation/shape.js'
 
 /**
- * Reads state that an earlier skepd has saved, and that this one can build again. So a file that is damaged or cannot be
- * read is only logged, and the next write replaces it.
+ * Reads a JSON file that an earlier skepd process saved. If the file is damaged or unreadable, this logs a warning and
+ * returns undefined, because skepd can rebuild the state and the next write replaces the file.
  * @param read returns the JSON text, or undefined if there is none.
  */
 export function readSavedState<S extends TSchema>(

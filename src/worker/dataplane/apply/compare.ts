@@ -8,11 +8,19 @@ import {
 } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 
+/**
+ * Compares two states of a network namespace, and lists the kernel operations that turn one into the other. A state is
+ * a set of entries: links, addresses, routes, sysctls and so on.
+ */
+
 /** The steps that take a network namespace from one state to another, in the order in which they run. */
 export interface Changes {
   /** Sets the sysctls that belong to no device. New devices inherit some of them. */
   readonly prepare: readonly KernelOperation[]
-  /** Names of the links to delete. A link whose settings differ is deleted and created again, unless it `switchesPath`. */
+  /**
+   * Names of the links to delete. A link whose settings differ is deleted and created again, except in the case that
+   * `switchesPath` describes.
+   */
   readonly deletedLinks: readonly string[]
   readonly newLinks: readonly Link[]
   readonly add: readonly KernelOperation[]
@@ -20,7 +28,7 @@ export interface Changes {
   readonly remove: readonly KernelOperation[]
 }
 
-/** The order in which entries are added. Each may need those before it. */
+/** The order in which entries are added. Each kind may depend on earlier kinds, as a route depends on its link. */
 const kinds = ['link', 'MTU', 'sysctl', 'address', 'neighbour', 'fdb entry', 'route', 'rule']
 const byKind = (a: NetworkEntry, b: NetworkEntry) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)
 

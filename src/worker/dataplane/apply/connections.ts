@@ -5,6 +5,11 @@ import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { ConnectionTable, Kernel } from './kernel.js'
 import type { Tickle } from './tickle.js'
 
+/**
+ * Ends the connections to containers that are gone or unreachable, by deleting their conntrack entries. In each
+ * function, `name` is the network namespace to search, or undefined for the host's.
+ */
+
 /** Selects containers by their IP address. An IPv6 address is passed in its canonical, shortest form. */
 export type AddressTest = (address: string) => boolean
 
@@ -13,6 +18,7 @@ export function isOneOf(addresses: Iterable<string>): AddressTest {
   return (address) => shortest.has(address)
 }
 
+/** Whether DNAT has changed the connection's destination address. */
 export const isTranslated = ({ original, reply }: ConntrackEntry) =>
   original.to.address !== reply.from.address
 
@@ -34,10 +40,11 @@ export async function forgetUnaccepted(
 }
 
 /**
- * Deletes the conntrack entries of removed containers, and returns them. The next packet of an open connection then gets
- * a reset, from another container or from the namespace.
+ * Deletes the conntrack entries of removed containers, and returns them. The next packet of an open connection then
+ * gets a reset, from another container or from the namespace.
  *
- * Entries in TIME_WAIT stay. A new connection from the same port replaces them, and a late deletion could cut that one.
+ * Entries in TIME_WAIT stay. A new connection from the same port replaces them, and a late deletion could cut that new
+ * connection.
  */
 export async function forgetConnections(
   table: ConnectionTable,
@@ -52,7 +59,10 @@ export async function forgetConnections(
   return found
 }
 
-/** Like `forgetConnections`, but also sends a `Tickle` on each open connection, so that an idle peer gets its reset. */
+/**
+ * Like `forgetConnections`, but also resets idle connections. It sends their surviving end a packet (a `Tickle`) that
+ * provokes an ACK, and the response to that ACK is a reset.
+ */
 export async function resetConnections(kernel: Kernel, name: string | undefined, isGone: AddressTest) {
   const deleted = await forgetConnections(kernel, name, isGone)
   if (name === undefined) return

@@ -3,8 +3,9 @@ import type { LocalEndpoint } from '../local-endpoint.js'
 import { changeAll, KernelError, type Kernel } from './kernel.js'
 
 /**
- * Keeps the MTU of running containers equal to that of their network, which falls when the swarm encrypts. If a
- * container kept a larger MTU, TCP would adapt, but the first large datagram to each destination would be lost.
+ * Keeps the MTU of running containers equal to that of their network, which shrinks when the user turns on encryption
+ * for the swarm. If a container kept a larger MTU, TCP would adapt, but the first large datagram to each destination
+ * would be lost.
  */
 export class ContainerMtus {
   readonly #kernel: Kernel
@@ -35,7 +36,7 @@ export class ContainerMtus {
             ({ mac }) => mac === endpoint.mac,
           )
           if (inner === undefined) continue
-          // The outer end comes last, because its MTU tells the next skepd that the pair is done.
+          // Change the outer end last. If skepd dies in between, the old MTU there makes the next skepd try again.
           await this.#set(endpoint.sandbox, inner.name, mtu)
           await this.#set(namespace, outer.name, mtu)
         }

@@ -3,6 +3,11 @@ import { hostPrefix, isIpv6 } from '../addresses.js'
 import { getEntryId, sysctlEntry, type NetworkEntry, type EntryOf } from '../netlink/entries.js'
 import { allEntries, type DesiredLink, type DesiredNamespace, type DesiredRoute } from '../plan/desired.js'
 
+/**
+ * Converts the desired state of a network namespace into a flat map of entries (links, addresses, routes, sysctls and
+ * so on), which can be compared with the entries that the kernel lists.
+ */
+
 /** The state of a network namespace, by `getEntryId`. The desired state and the kernel's state both have this form. */
 export type Entries = ReadonlyMap<string, NetworkEntry>
 

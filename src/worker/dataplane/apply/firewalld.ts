@@ -13,8 +13,9 @@ const notRunning = [252, 36]
 const zones = ['docker', 'trusted']
 
 /**
- * Keeps Skep's interfaces in the zone of the engine's bridges. Like dockerd, it changes only firewalld's runtime
- * configuration, and leaves an interface in the zone that the user chose for it.
+ * Keeps Skep's interfaces in the same firewalld zone as the engine's bridges, so that firewalld lets containers'
+ * traffic through. Like dockerd, it changes only firewalld's runtime configuration, and leaves an interface in the zone
+ * that the user chose for it.
  */
 export class Firewalld {
   readonly #runner: CommandRunner
@@ -33,7 +34,10 @@ export class Firewalld {
     return this.#problem
   }
 
-  /** Adds these interfaces if firewalld lacks them, as after its restart. Removes those of earlier calls. */
+  /**
+   * Adds each of these interfaces that is in no zone, as happens after firewalld restarts. Removes the interfaces of
+   * the previous call that are no longer listed.
+   */
   update(devices: readonly string[]): Promise<void> {
     this.#desired = devices
     return this.#updates.run()

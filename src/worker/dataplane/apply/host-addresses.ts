@@ -3,6 +3,8 @@ import { formatIpSubnet, parseIpOrSubnet, type IpSubnet } from '../../../model/n
 import type { Underlay } from '../plan/underlay.js'
 import type { CommandRunner } from './command-runner.js'
 
+/** Reads the host's own interfaces, addresses and routes with `ip`. */
+
 const usualMtu = 1500
 
 interface Interface {
@@ -31,7 +33,8 @@ export async function findUnderlay(
 ): Promise<Underlay> {
   const interfaces = await ask<Interface>(runner, 'addr', 'show')
   const owner = interfaces.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
-  // Without a peer, the route to the NAT's outer address reveals the source. The lookup fails if there is no route.
+  // If no interface has `address`, this host is behind NAT. Take the source address of the route to the peer, or
+  // without a peer, of the route to the NAT's public address. The lookup fails if there is no route.
   const target = peer ?? address
   const towardsPeer =
     owner !== undefined || target === ''

@@ -43,15 +43,16 @@ type WithSocket = <T>(
 ) => Promise<T>
 
 /**
- * Reaches the kernel through netlink and `/proc/sys`. Netlink requests take one global lock, which the engine often
+ * Implements `Kernel` through netlink and `/proc/sys`. Netlink requests take one global lock, which the engine often
  * holds for many milliseconds. So they run in libuv's thread pool, on at most three of its four threads.
  */
 class HostKernel extends HostCommandRunner implements Kernel {
   readonly #routes = new SerialQueue()
   readonly #withSocket: WithSocket = (...args) =>
     this.#routes.run(() => createSocketRunner({ protocol: 'route' })(...args))
-  /** A flood of connections makes a long dump, which must delay neither routes nor other namespaces. */
+  /** Listing a large conntrack table is slow. So conntrack has its own queue, and does not delay route changes. */
   readonly #withConntrack = createSocketRunner({ protocol: 'netfilter', poolQueue: new SerialQueue() })
+  /** Deleting a link blocks a thread for 20 ms or more, so deletions alternate between two queues of their own. */
   readonly #deletions = [new SerialQueue(), new SerialQueue()] as const
   #deletionCount = 0
 
@@ -121,7 +122,7 @@ class HostKernel extends HostCommandRunner implements Kernel {
 
   connections(namespace: string | undefined, matches: (connection: ConntrackEntry) => boolean) {
     return this.#withConntrack(namespace, 'list connections', async (socket) => {
-      // A dump searches the table of all namespaces, even if this one has no entry.
+      // Skip the dump if this namespace has no entry, because a dump scans the one table that all namespaces share.
       const [count] = libc.inNamespace(getPath(namespace), () =>
         readSysctl('net.netfilter.nf_conntrack_count'),
       )
@@ -166,7 +167,10 @@ class HostKernel extends HostCommandRunner implements Kernel {
   }
 }
 
-/** Returns a function that runs work on a new socket. Its `action` follows "cannot" in the error. */
+/**
+ * Returns a function that opens a netlink socket, runs `work` on it and closes it. A failure becomes a `KernelError`
+ * with the message `cannot <action>: …`.
+ */
 function createSocketRunner(options: NetlinkOptions): WithSocket {
   return async (namespace, action, work) => {
     let socket: NetlinkSocket | undefined

@@ -35,7 +35,8 @@ export class Iptables {
     const found = await this.#compare(desired)
     for (const { command, missing, foreign, present } of found) {
       const kept = present.filter((line) => !foreign.includes(line))
-      // Insert the rules for the start of a chain last, because they would shift the positions that the others use.
+      // Insert the rules that belong behind the engine's rules first. Their positions are computed from the current
+      // listing, and each insertion at the start of the chain would shift them.
       const lines = [
         ...foreign.map((line) => line.replace('-A', '-D')),
         ...missing

@@ -10,11 +10,15 @@ import type { CommandRunner } from './command-runner.js'
 import type { Tickle } from './tickle.js'
 
 /**
- * Reads and changes network namespaces. Only firewalls, WireGuard and the files of namespaces need external commands.
- * Each `namespace` is a name in `/run/netns`, a path, or undefined for the host's. Methods throw {@link KernelError}.
+ * Reads and changes network namespaces. It is also a `CommandRunner`, because firewalls, WireGuard and `/run/netns` are
+ * managed with external commands. Each `namespace` is a name in `/run/netns`, a path, or undefined for the host's.
+ * Methods throw {@link KernelError}.
  */
 export interface Kernel extends CommandRunner {
-  /** Lists the namespace's state, with the sysctls that have these keys. It may omit the host's foreign routes. */
+  /**
+   * Lists the namespace's state, with the sysctls that have these keys. On the host, it may omit routes that are not
+   * Skep's.
+   */
   list(namespace: string | undefined, sysctls?: readonly string[]): Promise<Listing>
   /**
    * Runs all operations, even if some fail. They run in order, except that sysctls come last.
@@ -37,7 +41,10 @@ export interface Kernel extends CommandRunner {
   ): Promise<readonly ConntrackEntry[]>
   /** Deletes conntrack entries, unless they are gone already. */
   deleteConnections(namespace: string | undefined, connections: readonly ConntrackEntry[]): Promise<void>
-  /** Sends each packet once. Like any packet, it may get lost, for example because its receiver is gone too. */
+  /**
+   * Sends TCP packets that provoke an ACK (see `Tickle`), each only once. A packet may get lost, for example because
+   * its receiver is gone too.
+   */
   tickle(namespace: string, tickles: readonly Tickle[]): Promise<void>
 }
 
@@ -85,7 +92,7 @@ export const isOurHostDevice = ({ name, mac }: { readonly name: string; readonly
   isTunnelDevice(name) || mac === hostMac
 
 /**
- * Reads the part of a namespace's state that plans describe.
+ * Reads the part of a namespace's state that Skep manages.
  * @param name undefined for the host's namespace, where only Skep's entries count.
  * @param keys the sysctls to read.
  */

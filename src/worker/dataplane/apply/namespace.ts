@@ -60,7 +60,7 @@ export class Namespace {
   #absent = new Set<string>()
   /** True if a missing device has reappeared. Its entries must be re-added, even if the desired state is the same. */
   #isDeviceBack = false
-  /** The optional parts that the kernel refused in the last `repair`. */
+  /** The optional settings, such as a peer or IPv6, that the kernel refused in the last `repair`. */
   #refusals = new Refusals()
   /** The iptables rules of the last `repair`. */
   #iptablesRules: DesiredNamespace['iptables']
@@ -106,7 +106,9 @@ export class Namespace {
     return this.#absent.has(device)
   }
 
-  /** One message for each optional part that the kernel refused, such as a peer or IPv6. Each repair retries them. */
+  /**
+   * One message for each optional setting that the kernel refused, such as a peer or IPv6. Each repair retries them.
+   */
   get refused(): readonly string[] {
     const { refused } = this.#iptables
     return [...this.#refusals.messages, ...(refused === undefined ? [] : [`cannot set up IPv6: ${refused}`])]
@@ -192,7 +194,8 @@ export class Namespace {
     const drift = before && listDifferences(accepted(actual), accepted(withoutDevices(before, this.#absent)))
     this.#refusals = refusals
     if (iptables instanceof Error) {
-      // `apply` skips iptables if it knows the kernel's state, so it must not succeed before the rules were added once.
+      // If this was the first repair, forget the kernel's state, so that the next `apply` repairs again. Otherwise it
+      // would skip iptables and report success, although the rules were never added.
       if (before === undefined) this.#known = undefined
       throw iptables
     }
@@ -228,7 +231,8 @@ export class Namespace {
       return
     }
     // Delete the devices explicitly. An open socket can keep a removed namespace alive, and its VXLAN device would then
-    // block reuse of the VXLAN ID. The host's end of the uplink goes with the gateway namespace's end.
+    // block reuse of the VXLAN ID. The host's end of the veth pair to the gateway namespace needs no deletion, because
+    // it disappears with the other end.
     const { devices, entries } = await readKernel(this.#kernel, this.#name, [])
     const links = [...entries.values()].flatMap((entry) => (entry.kind === 'link' ? entry.device : []))
     for (const name of this.#file === undefined ? [...devices].filter(isTunnelDevice) : links)
@@ -257,7 +261,7 @@ export class Namespace {
     return [...(await this.#ruleset.differences()), ...(await this.#broadcast.differences())]
   }
 
-  /** @param refusals collects the optional parts that the kernel refuses. Without it, they fail the change. */
+  /** @param refusals collects the optional settings that the kernel refuses. If it is absent, any refusal throws. */
   async #change(known: KnownEntries, desired: DesiredNamespace, refusals?: Refusals): Promise<void> {
     if (this.#isDeviceBack) known.invalidateGroups()
     this.#isDeviceBack = false
@@ -265,6 +269,8 @@ export class Namespace {
     this.#known = undefined
     const rules = new Map([[this.#ruleset, desired.nftables]])
     const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
+    // The managers have not sent the network state yet. Only add entries, and keep an earlier skepd's rules, because
+    // running containers may still depend on them.
     if (desired.isIncomplete === true) {
       if (await this.#ruleset.exists()) rules.clear()
       await this.#execute(pickAdditions(changes), rules, refusals)

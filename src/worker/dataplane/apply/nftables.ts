@@ -1,4 +1,9 @@
 /**
+ * Parses nftables text into chains, sets and maps, compares two versions of a table, and builds the `nft` script that
+ * turns one into the other.
+ */
+
+/**
  * The objects of an nftables table, as a map from header (`chain sk_svc-web`) to full text. Both Skep's generated rules
  * and the output of `nft list` parse to this form, but `nft` may spell the same rule differently.
  */

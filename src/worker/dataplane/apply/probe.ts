@@ -7,6 +7,11 @@ import { redirectSample } from '../dns/monitor/redirect.js'
 import { buildSampleRules } from '../plan/sample-rules.js'
 import { CommandError, type CommandRunner } from './command-runner.js'
 
+/**
+ * Finds out at startup whether this host can run overlay networks, and which optional features it has, by trying each
+ * kernel feature in a temporary network namespace.
+ */
+
 /** The network features of this host, found by trying them. */
 export interface HostFacts {
   /** Whether IPv6 works in Skep's own network namespaces. */
@@ -128,6 +133,7 @@ export async function probeHost(
   }
 }
 
+/** The tests that must pass, each with the feature's name for the error message. */
 const needed = [
   ['vxlan', 'VXLAN devices'],
   ['bridge', 'bridges'],

@@ -4,7 +4,11 @@ import { filterEntries, type Entries } from './entries.js'
 import { KernelError } from './kernel.js'
 import { firstError, CommandError } from './command-runner.js'
 
-/** Collects the optional parts of one namespace that the kernel refuses, so that the rest of its plan takes effect. */
+/**
+ * Collects the errors of optional settings in one network namespace: IPv6, broadcast, a single peer, and the deletion
+ * of old connections. If the kernel refuses one of them, the error is only reported, and the rest of the desired state
+ * still takes effect.
+ */
 export class Refusals {
   /** One message for each refused peer, and for each other refused part. */
   readonly #messages = new Map<string, string>()
@@ -31,7 +35,10 @@ export class Refusals {
     }
   }
 
-  /** Records a failed operation if it is optional: if it adds a single peer, or concerns IPv6. Returns whether it is. */
+  /**
+   * Records a failed operation if it is optional, which means that it adds a single peer or concerns IPv6.
+   * @returns false if the operation is not optional, so that the caller must treat the failure as an error.
+   */
   accept({ verb, entry }: KernelOperation, { message }: KernelError): boolean {
     if (entry === undefined) return false
     if (entry.kind === 'fdb entry' && verb === 'set')

@@ -7,9 +7,9 @@ import type { Kernel } from './kernel.js'
  * Deletes the conntrack entries of a container's address before another container gets that address. Packets of a known
  * connection pass all firewall rules, so they would reach the new container on any port.
  *
- * Callers do not report removals. This class compares the owner of each address with that in the previous plan. After
- * the first plan, it also deletes the entries of all unused addresses. So assigning a free address needs no search of
- * the conntrack table.
+ * Callers do not report removals. Each desired state names the owner of each address, and `forget` looks for owners
+ * that have changed. Once after skepd starts, `forget` also deletes the entries of all unused addresses (the sweep). So
+ * assigning a free address later needs no search of the conntrack table.
  */
 export class StaleConnections {
   readonly #name: string | undefined
@@ -27,8 +27,8 @@ export class StaleConnections {
   }
 
   /**
-   * Call this before planning a new container with these addresses. The first sweep would otherwise keep their stale
-   * entries.
+   * Call this before a new container with these addresses enters the desired state. If the sweep has not run yet, it
+   * would otherwise see the addresses as used, and keep their stale entries.
    */
   handOut(addresses: readonly string[]): void {
     if (!this.#isSwept) for (const address of addresses) this.#dirty.add(address)

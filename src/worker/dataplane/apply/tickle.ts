@@ -2,8 +2,9 @@ import type { Tuple } from '../netlink/conntrack.js'
 import { ipBytes } from '../netlink/messages.js'
 
 /**
- * A packet that makes the idle end `to` of a TCP connection send an ACK. A reset needs the sequence number in that ACK.
- * The term is from Samba's CTDB.
+ * The first step in resetting an idle TCP connection whose other end is gone: a forged packet that makes the idle end
+ * `to` send an ACK. A reset is valid only with the right sequence number, which that ACK reveals. The term is from
+ * Samba's CTDB.
  */
 export type Tickle = Tuple
 
@@ -13,8 +14,8 @@ const tcpBytes = 20
 const SYN_ACK = 0x12
 
 /**
- * Returns the IP packet of a tickle. It is a SYN-ACK, which TCP acknowledges whatever its sequence number (RFC 5961,
- * section 4). Unlike a stray ACK, it also passes conntrack on its way to a client.
+ * Returns the IP packet of a tickle. It is a SYN-ACK, which TCP acknowledges regardless of its sequence number (RFC
+ * 5961, section 4). Unlike a stray ACK, it also passes conntrack on its way to a client.
  */
 export function ticklePacket({ from, to }: Tickle): Buffer {
   const addresses = Buffer.concat([ipBytes(from.address), ipBytes(to.address)])

@@ -30,7 +30,8 @@ export class UdpFlows {
   /** Deletes the conntrack entries that conflict with the new NAT rules. Call it after loading those rules. */
   async update({ udpDestinations = [] }: DesiredNamespace): Promise<void> {
     const added = without(udpDestinations, this.#known)
-    // The host's flows to a port that is no longer published would go to the gateway namespace forever.
+    // On the host, also delete the flows to ports that are no longer published. They would otherwise keep their old NAT
+    // for as long as packets arrive.
     const removed = this.#name === undefined ? without(this.#known, udpDestinations) : []
     if (added.length + removed.length > 0) await this.#forget(added, removed)
     this.#known = udpDestinations
@@ -44,7 +45,7 @@ export class UdpFlows {
       (flow) => flow.protocol === 'udp' && (isTranslated(flow) ? isRemoved(flow) : isAdded(flow)),
     )
     if (flows.length === 0) return
-    // Flows to the same port on other machines must keep their masquerading.
+    // Spare outgoing flows that merely use the same port on another machine, because they need their masquerading.
     const own = await this.#ownAddresses()
     const isNamed = leadsTo(added.filter(({ address }) => address !== undefined))
     const stale = flows.filter(
@@ -59,6 +60,7 @@ export class UdpFlows {
   }
 }
 
+/** Returns a test for whether a flow was originally addressed to one of these destinations. */
 function leadsTo(destinations: readonly UdpDestination[]): (flow: ConntrackEntry) => boolean {
   const keys = new Set(destinations.map(({ family, address = family, port = '*' }) => `${address} ${port}`))
   return ({ original: { to } }) => {

@@ -29,11 +29,14 @@ import { createVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
-/** Endpoint option for `LocalEndpoint.isSecondary`. */
+/** Endpoint option that is set if another network, such as a macvlan, has the container's default route. */
 export const secondaryOption = 'skep.secondary'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
-/** Endpoint option that keeps `addressOption` from the engine. The interface has no address until `setAddress`. */
+/**
+ * Endpoint option that hides the IPv4 address in `addressOption` from the engine, which therefore neither lists nor
+ * configures it. The interface gets the address later, from `setAddress`.
+ */
 export const unlistedOption = 'skep.unlisted'
 /** Endpoint option for a user-specified MAC address, which Docker 28 drops when connecting a stopped container. */
 export const macOption = 'skep.mac'
@@ -88,7 +91,7 @@ export class NetworkDriver {
     'Plugin.Activate': () => Promise.resolve({ Implements: ['NetworkDriver'] }),
     'NetworkDriver.GetCapabilities': () =>
       Promise.resolve({ Scope: 'local', ConnectivityScope: 'global', GwAllocChecker: true }),
-    // Docker 28 and newer ask whether a network that names no gateway needs one.
+    // Docker 28 and newer ask whether to allocate a gateway address for a network that specifies none.
     'NetworkDriver.GwAllocCheck': (request) => {
       const purpose = parsePurpose(asRecord(checkGwAlloc(request).Options?.[networkOptions]))
       return Promise.resolve({ SkipIPv4: purpose?.kind === 'overlay' })

@@ -18,7 +18,7 @@ const lastFreePort = 60999
 /**
  * Chooses the host ports of a container.
  * @param taken the host ports of the other containers.
- * @param bindAddress the host's address for ports that name none.
+ * @param bindAddress the host's address for ports that specify no address.
  * @throws {SwarmError} AlreadyExists, with Docker's text, when a port is in use.
  */
 export async function chooseHostPorts(

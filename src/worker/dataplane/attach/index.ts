@@ -1,3 +1,8 @@
+/**
+ * Gives containers their network interfaces: through a network plugin on Docker, and through network namespaces that
+ * are prepared in advance on Podman.
+ */
+
 export {
   addressOption,
   dnsServersOption,

@@ -43,7 +43,7 @@ interface Interface {
 
 /**
  * Creates a fully configured network namespace (as with `ip netns add`) for each task before its container starts. This
- * is for engines that can start a container in an existing namespace.
+ * is for engines that can start a container in an existing namespace, such as Podman.
  */
 export class NamedNamespaces {
   readonly #env: Env

@@ -20,8 +20,10 @@ export function overlayRoutes({ subnets }: Pick<DataPathNetwork, 'subnets'>): re
 }
 
 /**
- * Returns a container's next hops in the gateway network, IPv4 first, and the other routes that it needs there. The
- * gateway namespace answers ARP requests for the host's address. IPv6 has no such setting, so it needs explicit routes.
+ * Returns a container's next hops in the gateway network, IPv4 first, and the other routes that it needs there.
+ * Containers reach the host through a namespace of Skep's, the gateway namespace, which answers ARP requests for the
+ * host's address (proxy ARP). So for IPv4 the next hop is the host's address. IPv6 has no such proxy for a whole
+ * subnet, so explicit routes lead to the gateway namespace's own address.
  */
 export function gatewayRoutes({ subnets: [ipv4, ...ipv6] }: Gateway): {
   readonly nextHops: readonly string[]

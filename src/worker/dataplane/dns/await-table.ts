@@ -18,8 +18,10 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
   while (isExpected(endpoint, known()) && env.monotonicMs() < deadlineMs) await sleep(env, pollEveryMs)
 }
 
+/** Whether DNS records that the container needs have yet to arrive. */
 function isExpected({ networkId, taskId }: Joining, { tables, announced }: Known): boolean {
-  // Do not wait if this node has no network state at all. For example, a locked manager gets none.
+  // Do not wait if this node has no network state at all. For example, a manager gets none until the user runs `swarm
+  // unlock`.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return (

@@ -2,6 +2,11 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DataPathEndpoint, DataPathService } from '../../../model/networks/data-path.js'
 import type { DnsConfig, DnsSandbox, Zone } from './config.js'
 
+/**
+ * Computes and applies differences between DNS configurations, so that skepd sends the DNS processes only what has
+ * changed. A zone holds the names of one network, and a sandbox is a container's network namespace.
+ */
+
 /** The difference between two DNS configurations. It holds only the entries that changed. */
 export interface DnsChange {
   /** Keyed by network ID. */

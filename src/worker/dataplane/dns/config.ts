@@ -79,7 +79,10 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
-/** Builds a container's entry from its endpoints and their networks. The first endpoint is the cache's key. */
+/**
+ * Builds a container's entry from its endpoints and their networks. They are passed as one flat list, because `memoize`
+ * compares each argument by identity.
+ */
 const buildSandbox = memoize(
   (first: LocalEndpoint, ...more: readonly (LocalEndpoint | DataPathNetwork)[]): DnsSandbox => {
     const endpoints = [first, ...more.filter((item) => 'sandbox' in item)]

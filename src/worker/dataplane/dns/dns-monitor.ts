@@ -10,8 +10,10 @@ import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
 /**
- * The `skep-dns` process, also called the monitor: the privileged half of the DNS server. It takes the path of
- * `dns.json` as its argument. After a restart, skepd looks for that argument to find this process again.
+ * The `skep-dns` process, also called the monitor: the privileged half of the DNS server. It opens sockets inside the
+ * containers' network namespaces, and passes them to its unprivileged child process, which answers the queries. It
+ * takes the path of `dns.json` as its argument. After a restart, skepd looks for that argument to find this process
+ * again.
  */
 
 /** How long the process keeps serving after SIGTERM. It matches the usual timeout of DNS clients. */
@@ -38,6 +40,7 @@ void new Channel(process, async ({ body }) => {
 
 server.on('exit', () => process.exit(1))
 process.on('exit', () => server.kill('SIGKILL'))
+// skepd sends SIGHUP before a new monitor takes over, and SIGTERM afterwards.
 process.on('SIGHUP', () => monitor.standBy())
 process.on('SIGTERM', () => {
   monitor.standBy()

@@ -29,7 +29,10 @@ const killAfterMs = 60_000
  */
 const readsAtOnce = 32
 
-/** A DNS monitor process that this skepd has started. */
+/**
+ * skepd's handle on a DNS monitor: the privileged process that runs the containers' DNS server and opens its sockets.
+ * The monitor outlives skepd, so DNS works during a restart. The next skepd starts a new monitor, which takes over.
+ */
 export class MonitorProcess {
   /** The problems that the DNS monitor last reported, by the path of the container's network namespace. */
   problems: MonitorStatus['problems'] = {}
@@ -61,7 +64,7 @@ export class MonitorProcess {
   }
 
   /**
-   * Starts a DNS monitor process, lets it take over from any earlier ones, and then stops those.
+   * Starts a DNS monitor process, lets it take over from any earlier ones, and then stops the earlier ones.
    * @param onFailure called once if the monitor later exits or hangs.
    * @throws if the monitor does not start. The earlier ones then keep serving.
    */

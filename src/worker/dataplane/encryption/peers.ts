@@ -4,6 +4,11 @@ import { hasTunnels } from '../../../model/networks/encryption.js'
 import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { tunnelAddress } from '../addresses.js'
 
+/**
+ * Decides which other nodes are WireGuard peers of this node. Encrypted overlay traffic travels through one WireGuard
+ * device per node.
+ */
+
 /** Another node as a peer of this node's WireGuard device. */
 export interface TunnelPeer {
   readonly publicKey: string
@@ -14,8 +19,8 @@ export interface TunnelPeer {
 }
 
 /**
- * Returns the other non-simulated nodes that share an encrypted network with this one. An encrypted swarm or ingress
- * network includes all nodes.
+ * Returns the other non-simulated nodes that share an encrypted network with this one. If the whole swarm or the
+ * ingress network is encrypted, that is all of them.
  */
 function peerNodes({ nodeId, nodes, networks, encryption }: NetworkTables): readonly DataPathNode[] {
   const encrypted = [...networks.values()].filter(({ network }) => network.encrypted)
@@ -38,7 +43,7 @@ export function listPeers(tables: NetworkTables): readonly TunnelPeer[] {
   const self = tables.nodes.get(tables.nodeId)
   for (const { publicKey, index, addr: outerAddr, localAddr = '' } of peerNodes(tables)) {
     if (publicKey === undefined) continue
-    // Nodes behind the same NAT reach each other at their own addresses.
+    // A node with the same public address is behind the same NAT, so use its private address.
     const addr = (outerAddr === self?.addr ? peerAddress(localAddr) : undefined) ?? outerAddr
     const host = isIPv6(addr) ? `[${addr}]` : addr
     peers.push({ publicKey, endpoint: `${host}:${tunnelPort}`, allowedIps: `${tunnelAddress(index)}/32` })

@@ -109,7 +109,7 @@ export class Tunnel {
     const { tables, networks } = input
     this.#index = tables?.nodes.get(tables.nodeId)?.index
     this.#isSwarmEncrypted = hasTunnels(tables?.encryption)
-    // Until the tables arrive, the device of an earlier skepd may carry the traffic of the whole swarm.
+    // Keep an earlier skepd's device until the managers' network state arrives, because it may be carrying traffic.
     const isInherited = tables === undefined && this.#hasDevice && input.isInUse
     this.#isNeeded = isInherited || hasEncryptedPeers(tables) || hasEncrypted(tables, networks)
     if (this.#kind === undefined) return
@@ -132,7 +132,11 @@ export class Tunnel {
     return this.#isSwarmEncrypted ? withTunnel(host, undefined) : host
   }
 
-  /** Announces a new key first. This node and its peers then get it in the same update, and switch together. */
+  /**
+   * Rotates the key in two steps. When the managers retire the current key, this node creates a new one and only
+   * reports it. The device switches once the managers list the new key, so this node and its peers switch at about the
+   * same time.
+   */
   #replaceRetiredKey({ nodes, nodeId }: NetworkTables): void {
     const listed = nodes.get(nodeId)
     if (this.#nextKey !== undefined && listed?.publicKey === this.#nextKey.publicKey) {

@@ -3,6 +3,8 @@ import type { Env } from '../../../env/env.js'
 import { firstError, CommandError } from '../apply/command-runner.js'
 import type { TunnelPeer, PeerState, DeviceState } from './peers.js'
 
+/** Helpers for the `wg` command: parsing its output, computing the changes to a device's peers, and creating keys. */
+
 /** A WireGuard key pair in base64. The private key is passed only to the device, never to disk or to other nodes. */
 export interface KeyPair {
   readonly privateKey: string
@@ -54,7 +56,8 @@ export function peerChanges(
   for (const peer of desired) {
     const current = actual.get(peer.publicKey)
     if (current === undefined) {
-      // A node that has only replaced its key is still at the port that its NAT has chosen.
+      // If a known node has only rotated its key, keep the port that WireGuard has learned, because a NAT may have
+      // chosen it.
       const former = formerPeers.find(({ allowedIps }) => allowedIps === peer.allowedIps)
       const hasStayed = former !== undefined && withoutPort(former.endpoint) === withoutPort(peer.endpoint)
       set.push(hasStayed ? { ...peer, endpoint: former.endpoint } : peer)

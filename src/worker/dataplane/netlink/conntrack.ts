@@ -1,4 +1,5 @@
-// The kernel's table of connections. The constants are those of linux/netfilter/nfnetlink_conntrack.h.
+// Encodes and decodes the netlink messages that list and delete entries of conntrack, the kernel's connection tracking
+// table. The constants are from linux/netfilter/nfnetlink_conntrack.h.
 import { NLM_F_DUMP } from './constants.js'
 import { attributeAt, attributeIp, type NetlinkMessage, type NetlinkRequest } from './messages.js'
 
@@ -17,7 +18,7 @@ export interface Tuple {
 /** A conntrack entry of a protocol that Skep forwards. */
 export interface ConntrackEntry {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
-  /** Only the states of TCP that Skep tells apart. */
+  /** The TCP state. Undefined for other protocols, and for states that do not matter to Skep. */
   readonly state: 'SYN_SENT' | 'ESTABLISHED' | 'TIME_WAIT' | undefined
   /** The client's packets, before any translation. */
   readonly original: Tuple

@@ -1,6 +1,9 @@
 import type { DesiredAddress, DesiredForwarding, DesiredNeighbour, DesiredRule } from '../plan/desired.js'
 
-/** The settings with which a network device is created. A change of them needs a new device, except for `set source`. */
+/**
+ * The settings with which a network device is created. To change them, the device must be recreated. The only exception
+ * is a VXLAN device's source address (the operation `set source`).
+ */
 export type Link = { readonly name: string } & (
   | { readonly kind: 'bridge' | 'wireguard' }
   | {
@@ -23,8 +26,8 @@ export type Link = { readonly name: string } & (
 )
 
 /**
- * One piece of a network namespace's state. Plans, the kernel's listings and its notifications all become entries, with
- * addresses in the kernel's notation.
+ * One piece of a network namespace's state. The desired state, the kernel's listings and its notifications are all
+ * converted to entries, so that they can be compared. Addresses are in the kernel's notation.
  */
 export type NetworkEntry =
   | { readonly kind: 'link'; readonly device: string; readonly link: Link }
@@ -67,7 +70,7 @@ export function sysctlEntry(key: string, value: string): EntryOf<'sysctl'> {
 /** Returns what identifies an entry in its namespace, such as `route 10.0.2.12/32 table main`. */
 export const getEntryId = (entry: NetworkEntry): string => formatEntry(entry)[0]
 
-/** Describes an entry for people, in the words of `ip`. Equal entries have the same text. */
+/** Describes an entry for log messages, in the syntax of `ip`. Equal entries have the same text. */
 export const describeEntry = (entry: NetworkEntry): string => formatEntry(entry).join(' ')
 
 export const formatOperation = (operation: KernelOperation): string =>

@@ -101,7 +101,7 @@ export function attributeIp(value: Buffer | undefined): string {
     : formatIp({ family: 6, value: BigInt(`0x${value.toString('hex')}`) })
 }
 
-/** @throws {RangeError} if the text is no IPv4 or IPv6 address. */
+/** @throws {RangeError} if the text is not an IPv4 or IPv6 address. */
 export function ipBytes(text: string): Buffer {
   const address = parseIp(text)
   if (address === undefined) throw new RangeError(`${text} is not an IP address`)

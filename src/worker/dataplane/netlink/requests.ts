@@ -67,6 +67,7 @@ export const getLink = (name: string): NetlinkRequest => ({
 })
 export const deleteLink = (name: string): NetlinkRequest => ({ ...getLink(name), type: RTM.LINK + 1 })
 
+/** Encodes an `RTM_GET…` request for all objects of a type. `header` holds the first bytes of its fixed header. */
 function dump(type: number, headerBytes: number, ...header: number[]): NetlinkRequest {
   const payload = Buffer.alloc(headerBytes)
   payload.set(header)
@@ -75,7 +76,10 @@ function dump(type: number, headerBytes: number, ...header: number[]): NetlinkRe
 
 export const listLinks = dump(RTM.LINK, ifinfomsgBytes)
 
-/** @param routeProtocol asks the kernel to omit the routes of other protocols. 0 means all. */
+/**
+ * Returns the requests that list addresses, routes, neighbours, FDB entries and routing rules.
+ * @param routeProtocol asks the kernel to omit the routes of other protocols. 0 means all.
+ */
 export const listEntries = (routeProtocol: number): readonly NetlinkRequest[] => [
   dump(RTM.ADDR, 8),
   dump(RTM.ROUTE, 12, 0, 0, 0, 0, 0, routeProtocol),
@@ -112,7 +116,7 @@ function linkData(added: Link, fdOf: FdOf): readonly Buffer[] | undefined {
   ]
 }
 
-/** Encodes only the source address, because the kernel refuses a change that names the port. */
+/** Encodes only the source address, because the kernel refuses a change request that includes the port. */
 function vxlanSource(changed: Link): Buffer {
   if (changed.kind !== 'vxlan') throw new TypeError(`${changed.name} has no source address`)
   const data = attribute(IFLA.INFO_DATA, [attribute(IFLA_VXLAN.LOCAL, ipBytes(changed.local))])

@@ -37,7 +37,7 @@ export interface LinkEvent {
   /** True if the link is up and has a carrier. */
   readonly isRunning: boolean
   readonly mtu: number
-  /** The entries of the link and its MTU. Empty unless plans create this kind of link. */
+  /** The entries of the link and its MTU. Empty for the kinds of link that are never part of Skep's desired state. */
   readonly entries: readonly EntryOf<'link' | 'MTU'>[]
 }
 

@@ -136,7 +136,8 @@ export class NetlinkSocket {
 
   /**
    * Like `request` for a dump, but in libuv's thread pool. Do not use or close the socket until this resolves.
-   * @param decode runs as the responses arrive, so a large dump does not block the event loop. Undefined drops one.
+   * @param decode runs as the responses arrive, so a large dump does not block the event loop. If it returns undefined,
+   * the response is skipped.
    */
   async dumpInPool<T>(
     request: NetlinkRequest,

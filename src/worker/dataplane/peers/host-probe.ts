@@ -1,7 +1,10 @@
 /**
- * Distinguishes a dead daemon from a dead host. skepd loads an nftables rule that rejects one particular datagram with
- * an unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the port of the data path or
- * of the tunnel, whichever the swarm uses, because firewalls need not open any other on workers.
+ * Lets the managers distinguish a dead skepd from a dead host. On each node, `ProbeResponder` loads an nftables rule
+ * that rejects one particular UDP datagram with an unusual ICMP error. The rule outlives skepd, but not a reboot.
+ * `probeHost` sends that datagram: if the error comes back, the host is still up.
+ *
+ * The datagram goes to the VXLAN port or the WireGuard port, whichever the swarm uses, because a worker's firewall may
+ * block all other ports.
  */
 import { createHash } from 'node:crypto'
 import { createSocket } from 'node:dgram'
@@ -102,6 +105,8 @@ export class ProbeResponder {
         ...ports.flatMap((probePort) => replyRules({ nodeId, port: probePort })),
       ]),
     ]
+    // Before the swarm turns encryption off, the nodes check that each other's firewalls accept the VXLAN port. This
+    // chain runs after the firewall, so it responds only if the datagram got through.
     if (encryption === 'preparing-off')
       chains.push(
         nftChain('sk_after-firewall', [

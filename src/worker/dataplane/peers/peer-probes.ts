@@ -53,8 +53,8 @@ export class PeerProbes {
    * Updates the set of peers to probe: all other nodes that run a container serving traffic on one of this node's
    * networks, or a container that the managers have given up on. Pass undefined to stop probing.
    *
-   * An unresponsive node stays in the set until it responds or has no containers. The HTTPS proxies get new tables
-   * later than this class, and would use that node's containers again in between.
+   * An unresponsive node stays in the set until it responds or has no containers. Dropping it sooner would unblock its
+   * containers while Skep's HTTP proxies, which get updates later, still route requests to them.
    */
   update(tables: NetworkTables | undefined): void {
     const before = this.#peers

@@ -6,6 +6,11 @@ import type {
   ServiceNetworkOptions,
 } from '../../../model/networks/data-path.js'
 
+/**
+ * Load balancing for virtual IPs and published ports: chooses the containers that get new connections, and builds the
+ * nftables DNAT rules that spread connections across them.
+ */
+
 export interface Peers {
   readonly nodes: ReadonlyMap<string, DataPathNode>
   /** IDs of the nodes that do not respond on the data path. */
@@ -33,9 +38,9 @@ export function selectTargets(
 }
 
 /**
- * Whether a container's connections must be reset: the managers have given up on it, and its node fails our probes.
- * Failed probes alone may be a short network fault, and a node that has only lost its managers still serves its
- * clients.
+ * Whether a container's connections must be reset: the managers have given up on it because its node is down, and that
+ * node also fails our probes. Neither is enough alone. Failed probes may be a short network fault, and a node that has
+ * only lost its managers still serves its clients.
  * @param silent undefined if this node cannot probe its peers.
  */
 export const isGone = (

@@ -99,7 +99,10 @@ export interface DesiredIptablesRule {
   readonly match: string
   /** The rule is skipped if the host lacks its chain or this target. */
   readonly target: string
-  /** Puts the rule right after the jumps to Docker's chains, where Docker's own would be. By default, it comes first. */
+  /**
+   * Puts the rule right after the jumps to Docker's chains, such as DOCKER-USER. By default, a rule goes first in its
+   * chain.
+   */
   readonly followsEngine?: true
 }
 

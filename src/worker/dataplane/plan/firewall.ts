@@ -8,9 +8,12 @@ import { uplinkDevice } from './uplink.js'
 import type { PortMapping } from '../local-endpoint.js'
 
 /**
- * Decides what may enter and leave Skep's interfaces in the gateway namespace and in the host's. Each chain lists what
- * is allowed, and refuses the rest. Rules trust interfaces, never source addresses. A table in
- * `docs/contributing/threat-model.md` summarizes the result.
+ * The nftables filter rules for the host and for the gateway namespace, the network namespace that routes between the
+ * containers and the host. Each chain lists what is allowed, and refuses the rest. Rules trust interfaces, never source
+ * addresses. A table in `docs/contributing/threat-model.md` summarizes the result.
+ *
+ * The interfaces are `skg*` (to a container), `uplink` (from the gateway namespace to the host), `skmesh` (the routing
+ * mesh, to other nodes) and `skwg*` (the WireGuard tunnel).
  */
 
 /** A local container, and its ports that are the targets of published ports. */
@@ -81,7 +84,8 @@ export const buildHostFirewall = ({ device, subnets }: Gateway): readonly string
     // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
     // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
     `ip daddr ${loopbackSubnet} iifname { "${device}", "podman*", "cni-podman*" } drop`,
-    // The host may route a part of the subnet elsewhere, such as to a VPN. Packets from there are not forged.
+    // Drop packets that claim a container's address but arrive on another interface. Use a reverse path check, because
+    // the host may route a part of the subnet elsewhere, such as to a VPN.
     ...subnets.map(
       ({ subnet }) =>
         `${getFamily(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } ${dropForgedSource}`,

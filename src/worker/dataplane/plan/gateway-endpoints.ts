@@ -5,7 +5,10 @@ import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { groupBy } from '../../../env/group-by.js'
 import { memoize } from '../../../env/memoize.js'
 
-/** A container's interface to the gateway namespace, through which it reaches the outside and serves published ports. */
+/**
+ * A container's interface in `docker_gwbridge`, through which it reaches the outside and serves published ports. The
+ * other end is in the gateway namespace, Skep's network namespace that routes between containers and the host.
+ */
 export interface GatewayEndpoint {
   readonly device: string
   readonly mac: string
@@ -14,7 +17,7 @@ export interface GatewayEndpoint {
   readonly taskId: string | undefined
   /** True if the container's overlay networks are all internal. It then may not open connections through this link. */
   readonly isolated: boolean
-  /** See `LocalEndpoint.isSecondary`. */
+  /** True if another network, such as a macvlan, has the container's default route. */
   readonly isSecondary: boolean
   readonly hostPorts: readonly PortMapping[]
 }

@@ -1,6 +1,11 @@
 import type { NetworkTable, NetworkTables } from '../../../model/networks/data-path.js'
 
 /**
+ * Compares two versions of the network state that the managers send (`NetworkTables`), so that an update can skip the
+ * network namespaces that it does not affect.
+ */
+
+/**
  * Whether a network update from the managers can affect the host's network namespace or the WireGuard tunnel. Any
  * change to the ingress network can. Other networks matter only if their settings change, or the set of nodes that have
  * containers in them does.

@@ -27,8 +27,11 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idle
 }
 
 /**
- * Returns the desired state of the host's namespace. The host's firewall and servers see the same interface, addresses
- * and ports as in Docker's swarm mode.
+ * Returns the desired state of the host's namespace. The host masquerades containers' outgoing traffic, and DNATs
+ * published ports. A port in host mode leads straight to its container. A port of the routing mesh leads to the gateway
+ * namespace (at the address `router`), which chooses the container.
+ *
+ * The host's firewall and servers see the same interface, addresses and ports as in Docker's swarm mode.
  */
 export function planHost({
   tables,
@@ -47,8 +50,8 @@ export function planHost({
   const { device, subnets } = gateway
   const translated = buildHostView(ports, gateway)
   const owners = new Map(subnets.flatMap(({ router }) => buildOwnerEntries(device, [router])))
-  // Identify the owner of an address by its ports. The host's conntrack entries stay valid for a new container with the
-  // same address and ports.
+  // When the owner of an address changes, its conntrack entries are deleted. Use a container's host-mode ports as the
+  // owner, because the host's entries stay valid for a new container with the same address and ports.
   for (const port of ports.filter(({ isHostMode }) => isHostMode))
     for (const target of port.targets)
       owners.set(target, `${owners.get(target) ?? ''}${claimKey(port)}:${port.targetPort} `)
@@ -82,7 +85,10 @@ export function planHost({
   }
 }
 
-/** Whether the host needs the same sockets and rules for both lists. Most tasks of the routing mesh change neither. */
+/**
+ * Whether the host needs the same sockets and rules for both lists. That is usually the case when a task starts or
+ * stops, because the host does not know the containers behind the routing mesh.
+ */
 export const areSameForHost = (
   a: readonly PublishedPort[],
   b: readonly PublishedPort[],
@@ -137,7 +143,8 @@ function sourceRules(device: string, { subnet, gateway, source }: GatewaySubnet)
   const { ip, nfproto } = getFamily(subnet)
   const leaving = `${ip} saddr ${subnet} oifname != "${device}"`
   return [
-    // Replies to a container or to the host itself would otherwise bypass the host's translation.
+    // Hairpin NAT, for a container or the host itself that connects to a published port. Replies would otherwise bypass
+    // the host's translation.
     ...[`${ip} saddr ${subnet}`, `meta nfproto ${nfproto} fib saddr type local`].map(
       (client) => `oifname "${device}" ct status dnat ${client} snat ${ip} to ${gateway}`,
     ),

@@ -31,8 +31,9 @@ export function idleTimeout(
 }
 
 /**
- * How long a connection that one side has closed may wait for the other side's data. With conntrack's default of a
- * minute, a later response would miss its NAT. A longer time would fill the table with clients that have vanished.
+ * How long conntrack keeps a TCP connection that one side has closed, while the other side may still send. With the
+ * default of one minute, a later response would no longer be translated. A much longer time would fill the table with
+ * clients that have vanished.
  */
 export const halfClosedSeconds = 3600
 

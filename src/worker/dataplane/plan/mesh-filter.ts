@@ -10,11 +10,19 @@ import type { PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkDevice } from './uplink.js'
 
+/** The size of the IPv6 and TCP headers. The MTU minus this is a segment size that fits in both IP families. */
 const largestHeaders = 60
 /** The conntrack mark of connections that get SNAT to hide the client's address from the container. */
 const hiddenClientMark = '0x5c000000'
 
-/** Returns the gateway namespace's nftables rules for the ports of the routing mesh. */
+/**
+ * Returns the nftables rules of the routing mesh. They run in the gateway namespace, which routes between the host
+ * (`uplink`), local containers (`skg*`) and other nodes (`skmesh`).
+ *
+ * The node that a client connects to, the entry node, chooses a task and DNATs to it. For a task on another node, it
+ * DNATs to the task's internal mesh address, which that node translates again to the container's address. That node
+ * also marks the connection, so that replies return through the entry node.
+ */
 export function buildMeshRules(
   gateway: Gateway,
   mesh: Mesh | undefined,
@@ -45,8 +53,8 @@ export function buildMeshRules(
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
-      // Gives each entry node (the node that the client connected to) its own conntrack zone, because the same client
-      // address and port may arrive through two of them. The zone is the last two bytes of the node's MAC address.
+      // Gives each entry node its own conntrack zone, because the same client address and port may arrive through two
+      // of them. The zone is the last two bytes of the node's MAC address.
       'iifname "skmesh" ct original zone set @ll,80,16',
     ]),
     nftChain('sk_entry', [
@@ -78,6 +86,9 @@ export function buildMeshRules(
   ].join('')
 }
 
+/**
+ * Returns the chains that clamp TCP's segment size to the MTU of `skmesh`, and that hide clients' addresses with SNAT.
+ */
 const betweenNodes = ({ link, self, tasks }: Mesh, gateway: Gateway): readonly string[] => [
   nftChain('sk_forw', [
     'type filter hook forward priority -1; policy accept;',
@@ -125,6 +136,7 @@ const buildBalancer = memoize(
   },
 )
 
+/** Returns the map from each peer's MAC address to the mark of the connections that entered the mesh at that peer. */
 const entriesMap = memoize((peers: readonly MeshPeer[]) =>
   nftMap(
     'sk_entries',

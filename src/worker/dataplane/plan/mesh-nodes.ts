@@ -95,7 +95,7 @@ export function buildMesh(
 
 /**
  * Returns this node's peers in the routing mesh.
- * @param contacts space-separated IDs of the nodes to include, or undefined for all nodes.
+ * @param peerIds space-separated IDs of the nodes to include, or undefined for all nodes.
  */
 const listPeers = memoize(
   (

@@ -4,8 +4,13 @@ import { memoize } from '../../../env/memoize.js'
 import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
- * Returns the connection mark for traffic that entered the routing mesh at the node with this index. Replies must go
- * back through that node, so the mark is also the number of a routing table that leads there.
+ * Policy routing for the replies of the routing mesh. A container sees its client's real address, but its replies must
+ * return through the node that the client connected to, because only that node can undo its DNAT.
+ */
+
+/**
+ * Returns the connection mark for traffic that entered the routing mesh at the node with this index. The mark is also
+ * the number of a routing table that leads back to that node.
  *
  * The kernel checks `ip rule` entries one by one, at about 20 ns each. To avoid checking one rule per node, the rules
  * form a 16-way tree of `goto` jumps. Unmarked packets jump over the tree.

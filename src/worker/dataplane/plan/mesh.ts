@@ -24,6 +24,12 @@ import { buildVxlanReceiverRules } from './vxlan-senders.js'
 import { buildOwnerEntries, type DesiredEntries, type DesiredNamespace } from './desired.js'
 import type { UserRules } from './user-rules.js'
 
+/**
+ * Computes the desired state of the gateway namespace. This network namespace takes the place of Docker's
+ * `docker_gwbridge` bridge: it routes between this node's containers and the host. It also runs the routing mesh, which
+ * load-balances each published port across the service's tasks on all nodes.
+ */
+
 /** The input for the plans of the host's namespace and of the gateway namespace. */
 export interface MeshInput {
   /** The swarm's nodes and overlay networks, as sent by the managers. Undefined until the first update arrives. */

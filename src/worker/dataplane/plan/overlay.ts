@@ -19,7 +19,11 @@ import { buildOwnerEntries, type DesiredNamespace } from './desired.js'
 /** The bridge that holds the network's gateway addresses and the services' virtual IPs. */
 const gatewayDevice = 'gw0'
 
-/** Returns the desired state of an overlay network's namespace on this node. */
+/**
+ * Returns the desired state of an overlay network's namespace on this node. The namespace is a router, not a bridge. It
+ * has one route for each container: through a veth pair to a local one, and through the VXLAN device to a remote one.
+ * Its nftables rules load-balance the services' virtual IPs.
+ */
 export function planOverlay(input: OverlayInput): DesiredNamespace {
   const { network, services } = input
   const ipv6 = input.ipv6 && hasIpv6(network)
@@ -94,7 +98,8 @@ const sourceFilter = nftChain('sk_filter-addresses', [
 ])
 
 /**
- * conntrack does not translate a packet that it finds invalid. The client would respond to it with a reset, so drop it.
+ * Drops TCP packets that conntrack finds invalid. Such a packet would reach the client untranslated, and the client
+ * would respond with a reset that ends the connection.
  */
 const invalidFilter = nftChain('sk_drop-invalid', [
   'type filter hook forward priority 2; policy accept;',
@@ -103,8 +108,8 @@ const invalidFilter = nftChain('sk_drop-invalid', [
 
 /**
  * Rejects packets for addresses without a container, which the default routes bring here. An open TCP connection
- * ignores ICMP errors, so it gets a reset. A connection that still has its conntrack entry does not, because its route
- * may be under repair.
+ * ignores ICMP errors, so it gets a reset instead. A connection that still has its conntrack entry gets no reset,
+ * because its route may be missing only briefly, during a repair.
  */
 const noContainer = nftChain('sk_no-container', [
   'type filter hook forward priority -1; policy accept;',
@@ -114,14 +119,16 @@ const noContainer = nftChain('sk_no-container', [
 ])
 
 /**
- * Takes the place of `noContainer` while a switch of the swarm's encryption replaces the VXLAN device, and with it the
- * routes. A client sends a dropped packet again, but gives up after a refusal.
+ * Replaces `noContainer` while the swarm turns encryption on or off. On a node with an IPv6 address, that recreates the
+ * VXLAN device, so its routes are missing for a moment. This chain drops packets instead of rejecting them, because a
+ * client retransmits after a drop, but gives up after a rejection.
  */
 const noRouteYet = nftChain('sk_no-container', [
   'type filter hook forward priority -1; policy accept;',
   `oifname "${gatewayDevice}" drop`,
 ])
 
+/** The sysctls that make one of Skep's namespaces a router. */
 export const routing4 = {
   'net.netfilter.nf_conntrack_tcp_timeout_close_wait': String(halfClosedSeconds),
   'net.ipv4.ip_forward': '1',

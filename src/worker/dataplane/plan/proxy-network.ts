@@ -7,18 +7,21 @@ import { streamMarkRules } from './stream-marks.js'
 import { overlayDevice } from './vxlan-senders.js'
 
 /**
- * Returns the rules of the proxy network, which has only IPv4. They let proxies open connections to the ports in
- * `skep.http` and to each other's challenge port, and refuse all else. The nodes at both ends apply them.
+ * Returns the nftables rules of the proxy network, the IPv4-only overlay network that connects Skep's HTTP proxies to
+ * the services with the label `skep.http` (sites). Proxies may open connections to the ports in that label, and to each
+ * other's port for ACME challenges. Everything else is dropped. The nodes at both ends apply these rules.
  */
 export function buildProxyNetworkRules(
   endpoints: readonly DataPathEndpoint[],
   peers: Peers,
 ): readonly string[] {
   const proxies = endpoints.flatMap(({ isProxy, addresses }) => (isProxy === true ? addresses : []))
+  // Replacement tasks that are not ready yet. Their packets are dropped instead of refused, so the proxy keeps waiting.
   const awaited = endpoints.flatMap(({ isAwaited, addresses }) => (isAwaited === true ? addresses : []))
   const targets = endpoints.flatMap(({ addresses, routes = [] }) =>
     addresses.flatMap((address) => routes.map(({ port }) => `${address} . ${port}`)),
   )
+  // Tasks on unresponsive nodes, except those that are still used because their service has no other.
   const lost = [...groupBy(endpoints, ({ serviceId }) => serviceId).values()].flatMap((tasks) => {
     const used = new Set(selectTargets(tasks, peers))
     return tasks.flatMap((task) => (peers.silent.has(task.nodeId) && !used.has(task) ? task.addresses : []))

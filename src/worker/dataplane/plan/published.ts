@@ -17,19 +17,33 @@ import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { memoize } from '../../../env/memoize.js'
 import { isRestricted, type UserRules } from './user-rules.js'
 
+/**
+ * Computes which host ports this node publishes, and the containers behind each one. A port in host mode belongs to one
+ * local container. A port of the routing mesh is published on every node, and leads to the tasks of its service.
+ *
+ * A release is one version of a service's spec. During an update, tasks of several releases run side by side, and may
+ * publish their ports differently.
+ */
+
 /** A host port that Skep wants to reserve for containers. */
 export interface HostPortClaim {
   readonly protocol: PortMapping['protocol']
   readonly port: number
   /** The host's addresses, subnets and interfaces on which to publish the port. Empty means all. */
   readonly at: readonly string[]
-  /** Further lists like `at`, from the releases of the port's tasks. An address must be in each of them too. */
+  /**
+   * Further lists like `at`, from tasks whose release publishes the port on other addresses. The port is published only
+   * on the addresses that are in all lists.
+   */
   readonly limits?: readonly (readonly string[])[]
-  /** Set if an empty `at` includes no IPv6 address except `::1`, which clients of `localhost` try first. */
+  /**
+   * Set if the port is not published on IPv6 addresses, because IPv6 clients would bypass the user's rules in
+   * DOCKER-USER. `::1` is still included, because clients of `localhost` try it first.
+   */
   readonly isIpv4Only?: true
   /** True if the port belongs to one container. `at` then has addresses only, as in `--publish 127.0.0.1:80:80`. */
   readonly isHostMode: boolean
-  /** See `DataPathService.forcedUpdates`. */
+  /** The service's number of forced updates. When it grows, Skep tries again to take a port that a host process had. */
   readonly forcedUpdates?: number
   /** The IPv4 address and the port to which the IPv6 proxy forwards its clients. */
   readonly to: { readonly host: string; readonly port: number }
@@ -38,7 +52,7 @@ export interface HostPortClaim {
 /** A host port, and the containers to which its connections are sent. */
 export interface PublishedPort extends HostPortClaim {
   readonly targetPort: number
-  /** Replaces `targetPort` while the service's releases have different ports. By address. */
+  /** The target port for each container address. Overrides `targetPort` while the service's releases differ. */
   readonly ownPorts?: ReadonlyMap<string, number>
   /** The IPv4 and IPv6 addresses of the containers that accept new connections. If empty, connections are refused. */
   readonly targets: readonly string[]
@@ -180,7 +194,10 @@ function narrowPort(
 
 const findAddresses = memoize(publishAddrsOfPorts)
 
-/** Returns the container's port to which a published port leads, or 0 if its release does not publish that port. */
+/**
+ * Returns the container port to which a published port leads in this task, or 0 if the task's release does not publish
+ * that port.
+ */
 function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
   if (ports === undefined) return targetPort
   const candidates = indexPorts(ports).get(port) ?? []
@@ -261,7 +278,8 @@ function serviceTargets(
       : options.ingress !== 'local' && endpoint.publishOptions?.ingress !== 'local',
   )
   const targets = selectTargets(reachable, input)
-  // A proxy balances by itself. A detour through another node's proxy would only add a host that can fail.
+  // For Skep's HTTP proxy, prefer this node's own task. It balances requests itself, so a detour through another node's
+  // proxy would only add a host that can fail.
   const ownProxies = targets.filter((endpoint) => endpoint.isProxy === true && endpoint.nodeId === nodeId)
   return (ownProxies.length > 0 ? ownProxies : targets).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
@@ -270,7 +288,10 @@ function serviceTargets(
   )
 }
 
-/** Returns the proxies that have just stopped serving without an order to stop, if another one can take their clients. */
+/**
+ * Returns the tasks of Skep's HTTP proxy that have just stopped serving although they should keep running, for example
+ * because they are frozen. A task is listed only if another one of its service can take its clients.
+ */
 export function listStalledProxies(before: NetworkTable, now: NetworkTable): readonly DataPathEndpoint[] {
   const proxies = [...now.endpoints.values()].filter(({ isProxy }) => isProxy === true)
   return proxies.filter(

@@ -1,5 +1,7 @@
-// Marks the connections that carry a WebSocket or an event stream, so that a stopping task does not wait for them to
-// end. Neither the sockets nor Traefik reveal that, so these rules look at the first bytes of each response.
+// nftables rules that mark the connections from the HTTP proxy (Traefik) to a task if they carry a WebSocket or
+// server-sent events. Skep waits for open requests before it stops a task, but must not wait for these streams, which
+// may never end. Neither the sockets nor Traefik reveal what a connection carries, so these rules look at the first
+// bytes of each response.
 import { nftChain } from './nft.js'
 
 /** The bit in the conntrack mark of a connection that carries a WebSocket or an event stream. */
@@ -19,8 +21,9 @@ const hex = (text: string) => `0x${Buffer.from(text).toString('hex')}`
 const startsWith = (text: string) => `@th,${8 * headerBytes},${8 * text.length} ${hex(text)}`
 
 /**
- * Returns matches that find `text` at any offset, although nftables compares only fixed ones. If the text has N
- * substrings of `wordBytes`, it is enough to look for all of them at every Nth offset.
+ * Returns matches that find `text` at any offset, although nftables can compare only at fixed offsets. The text has N
+ * substrings of length `wordBytes`, which start at consecutive positions. Wherever the text is, one of them starts at
+ * one of every Nth offset, so only those offsets need a rule.
  */
 function matchAnyOffset(text: string): readonly string[] {
   const words = Array.from({ length: text.length - wordBytes + 1 }, (_, at) =>

@@ -2,6 +2,11 @@ import { isIpv6, minIpv6Mtu, tunnelAddress } from '../addresses.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/networks/data-path.js'
 import { hasTunnels, sendsEncrypted, type EncryptionPhase } from '../../../model/networks/encryption.js'
 
+/**
+ * Chooses the addresses and the MTU for overlay traffic. VXLAN packets travel between nodes either directly over the
+ * host's network (the underlay), or inside a WireGuard tunnel if they are encrypted.
+ */
+
 /** The host's network path over which this node's VXLAN packets reach other nodes. */
 export interface Underlay {
   /** The source address of this node's packets. */

@@ -1,11 +1,12 @@
-// Reads the rules with which Docker's users restrict published ports. IPv6 clients would bypass them: the IPv6 proxy
-// receives them in INPUT, and users rarely repeat their rules for ip6tables. So a restricted port has only IPv4.
+// Decides whether the user's iptables rules in DOCKER-USER restrict a published port. Skep publishes such a port only
+// on IPv4, because IPv6 clients would bypass the rules: they connect to Skep's IPv6 proxy on the host, so their packets
+// pass INPUT instead of FORWARD, and users rarely repeat their rules for ip6tables.
 import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 
 /** The rules of DOCKER-USER in each IP family, as lines of `iptables -S` without `-A DOCKER-USER`. */
 export type UserRules = readonly (readonly string[])[]
 
-/** Stands in for rules that skepd cannot read. */
+/** Stands in for rules that skepd cannot read. To be safe, it counts as restricting every port. */
 export const unknownUserRules: UserRules = [[' -j DROP']]
 
 /** A port of the routing mesh, as the host's firewall sees it. */
@@ -16,7 +17,10 @@ interface Destination {
   readonly address: string
 }
 
-/** Matches a rule for the containers' own requests, for other networks, or for broken packets. */
+/**
+ * Matches a rule that cannot affect clients of a published port, because it applies to containers' outgoing traffic, to
+ * other networks, or to invalid packets.
+ */
 const otherTraffic = /(?<!!) (-i (docker|br-)|-o (?!docker)|--ctstate INVALID )/
 /** Matches a rule that lets all clients of some ports or of an interface pass. */
 const passesAllClients =

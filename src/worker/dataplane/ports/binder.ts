@@ -28,6 +28,7 @@ export interface PortBinderOptions {
   readonly proxy: Pick<Ipv6Proxy, 'update'>
   /** Tells the next skepd which addresses this one had reserved, by `claimKey`. */
   readonly file?: Pick<BootFile<ReservedRecord>, 'read' | 'write' | 'remove'>
+  /** The ports to leave to the host processes that had them first. */
   readonly kept?: KeptPorts
   /** Lists the host's network interfaces. Tests replace it. */
   readonly interfaces?: () => Interfaces
@@ -56,7 +57,7 @@ interface PortReservation {
 const release = { waitMs: 1000, pauseMs: 5 }
 
 /**
- * Reserves published ports by binding sockets to them, so that no other program can take them. Also detects ports that
+ * Reserves published ports by binding sockets to them, so that no other process can take them. Also detects ports that
  * another process already uses: `--publish 22:22` must not cut off ssh.
  */
 export class PortBinder {
@@ -81,8 +82,8 @@ export class PortBinder {
   }
 
   /**
-   * Reserves exactly these ports and releases all others. Retries ports that were in use before, except those in
-   * `KeptPorts`.
+   * Reserves exactly these ports and releases all others. Retries ports that were in use before, except those that
+   * `KeptPorts` leaves to a host process.
    * @param isComplete false if claims may be missing, as just after a restart. The IPv6 proxy then stays as it is.
    * @returns the addresses on which each port is reserved.
    */
@@ -224,7 +225,7 @@ export class PortBinder {
     }
   }
 
-  /** Gives the proxy its sockets, and returns those that it has opened. */
+  /** Tells the IPv6 proxy where to listen. Returns the sockets that it could open, by reservation. */
   async #reserveIpv6(interfaces: () => Interfaces) {
     const reservations = [...this.#reservations.values()]
     const all = reservations.length === 0 ? [] : localAddresses(interfaces(), []).filter(isIpv6)

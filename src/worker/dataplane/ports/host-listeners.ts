@@ -53,7 +53,7 @@ export async function mayListenOn(
 /** Whether a process is in a nested PID namespace, in which case `NSpid` lists several IDs. */
 const isInContainer = (pid: string) => /^NSpid:\t\d+\t/m.test(systemFiles.read(`/proc/${pid}/status`) ?? '')
 
-/** Returns, for each wanted port that is taken, the first listener that is in its way. */
+/** Returns, for each wanted port that is taken, the first listener that has the port on an overlapping address. */
 export function listListenersInTheWay(
   wanted: readonly WantedPort[],
   listeners: readonly TakenPort[],

@@ -14,13 +14,14 @@ export interface KeptPortsOptions {
   readonly env: Env
   readonly listeners: () => Promise<readonly TakenPort[]>
   readonly files: Pick<Files, 'read' | 'write' | 'rename' | 'syncDirectory'>
-  /** The file outlasts a reboot, after which skepd may start before the processes. */
+  /** The file for the records. It survives a reboot, because skepd may then start before the host's processes. */
   readonly path: string
 }
 
 interface Kept {
-  /** Where processes of the host have listened. Empty if only a container has the port. */
+  /** The addresses at which host processes listened on the port. Empty if only a container has the port. */
   readonly addresses: readonly string[]
+  /** The service's number of forced updates at that time. The record is ignored once that number changes. */
   readonly forcedUpdates: number
 }
 
@@ -34,8 +35,11 @@ const keptShape = new Shape(
 )
 
 /**
- * Remembers the published ports that a process of the host had first, so that Skep does not take one while that process
- * restarts. This does not apply to a container's port, because that container is usually what the service replaces.
+ * Remembers the published ports that a host process was already using, so that Skep does not grab one while that
+ * process restarts. For example, if a service publishes port 80 and the host's nginx has it, Skep takes the port only
+ * after it has been free for `portKeptMinutes`, or after a forced update of the service.
+ *
+ * A port that a container has is not protected, because the service usually replaces that container.
  */
 export class KeptPorts {
   readonly #options: KeptPortsOptions
@@ -59,7 +63,7 @@ export class KeptPorts {
   }
 
   /**
-   * Finds out who has the ports that Skep could not reserve, and forgets all others.
+   * Records which host processes listen on the ports that Skep could not reserve, and forgets all other ports.
    * @throws if the listeners cannot be listed, or the file cannot be written.
    */
   async update(refused: readonly HostPortClaim[]): Promise<void> {

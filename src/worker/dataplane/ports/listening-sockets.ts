@@ -3,6 +3,11 @@ import { AF_INET, AF_INET6, NLM_F_DUMP, SOCK_DESTROY, SOCK_DIAG_BY_FAMILY } from
 import { attributeIp, decodeAttributes } from '../netlink/messages.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 
+/**
+ * Lists and closes the sockets in a container's network namespace, as `ss` does, through the kernel's `sock_diag`
+ * netlink interface.
+ */
+
 export interface ListeningSocket {
   /** Protocol and port number, such as `tcp/80`. */
   readonly port: string

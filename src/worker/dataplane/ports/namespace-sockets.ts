@@ -5,8 +5,8 @@ import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 
 /** Connects to an IPv4 address from a network namespace. @throws {SystemCallError} */
 export function connectInside(sandbox: string, address: string, port: number): Socket {
-  // Node.js itself must connect. On a socket that is connected already, the reply to a TLS hello can arrive before an
-  // HTTP request takes the socket. Node.js 24 then fails the request with "socket hang up".
+  // Let Node.js connect the socket, instead of passing it a connected one. Otherwise the reply to a TLS hello can
+  // arrive before an HTTP request takes the socket, and Node.js 24 then fails the request with "socket hang up".
   return new Socket({ fd: openSocket(sandbox) }).connect(port, address)
 }
 

@@ -5,6 +5,11 @@ import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { isIpv6 } from '../addresses.js'
 
+/**
+ * Sockets on published ports. skepd binds IPv4 sockets only to reserve the ports, because nftables forwards their
+ * traffic. The IPv6 proxy's sockets forward their clients to an IPv4 address themselves, as docker-proxy does.
+ */
+
 /** The process name of the IPv6 proxy. */
 export const proxyTitle = 'skep-ipv6-proxy'
 
@@ -181,6 +186,7 @@ class Forwarded {
     this.#socket.close()
   }
 
+  /** Restarts the idle timer. */
   #stay(): void {
     this.#cancelTimer()
     this.#cancelTimer = this.#env.after(idleMs, () => this.end())

@@ -39,7 +39,7 @@ export interface DriftTarget {
   partIds(): readonly string[]
   /** Rereads the host's addresses, checks firewalld, and reapplies the configuration that depends on them. */
   refreshHost(): Promise<void>
-  /** Follows the rules in DOCKER-USER. @param rules undefined if `iptables` has failed. */
+  /** Receives the current rules of the iptables chain DOCKER-USER. @param rules undefined if `iptables` has failed. */
   setUserRules(rules: UserRules | undefined): Promise<void>
   /** Runs the data plane's other periodic maintenance, such as checking that the IPv6 proxy is still running. */
   maintain(): Promise<void>
@@ -60,7 +60,11 @@ interface WatchedPart {
   desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
 
-/** Decides when to compare a network namespace with its desired state. See `DESIGN.md` in this directory. */
+/**
+ * Detects and repairs drift: changes that other processes make to Skep's routes, devices, firewall rules or sysctls. It
+ * reacts to the kernel's notifications, and polls for what the kernel does not report. Each watched network namespace
+ * is called a part. See `DESIGN.md` in this directory.
+ */
 export class DriftWatch implements PartObserver {
   readonly #env: Env
   readonly #target: DriftTarget

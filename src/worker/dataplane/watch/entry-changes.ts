@@ -16,8 +16,8 @@ export class EntryChanges {
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
   /**
-   * The devices in `#flushed` that went down. The others have lost an IPv4 address, and lose their routes only if it
-   * was their last.
+   * The devices in `#flushed` that went down. The other devices in `#flushed` have lost an IPv4 address, and lose their
+   * routes only if it was their last one.
    */
   readonly #downed = new Set<string>()
 

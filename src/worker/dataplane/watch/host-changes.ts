@@ -47,8 +47,8 @@ export function changesIptables(event: NftEvent): boolean {
 }
 
 /**
- * Whether an nftables event may come from a firewall such as firewalld, which must learn Skep's interfaces again. Ignores the chains that
- * iptables manages, which have upper-case names.
+ * Whether an nftables event may mean that a firewall such as firewalld has reloaded, and must be told about Skep's
+ * interfaces again. Ignores the chains that iptables manages, which have upper-case names.
  */
 export function changesFirewall(event: NftEvent): boolean {
   if (event.kind === 'commit' || event.kind === 'other' || / skep(_probe)?$/.test(event.table)) return false

@@ -21,7 +21,10 @@ const families = [
 ] as const
 type Family = (typeof families)[number]
 
-/** Notices changes of the `filter` tables of iptables-legacy, which sends no notifications. */
+/**
+ * Notices changes of the `filter` tables of iptables-legacy by polling and hashing them, because the kernel sends no
+ * notifications for these tables.
+ */
 export class LegacyIptables {
   #used: readonly Family[] = []
   #fingerprint = ''
@@ -71,6 +74,7 @@ export class LegacyIptables {
       table.writeUInt32LE(size, entries.sizeAt)
       // Reading the entries fails if the table's size has changed since it was queried above.
       if (!get(SO_GET_ENTRIES, table)) return info
+      // Zero each rule's packet and byte counters, so that traffic does not look like a change.
       for (let at = entries.rulesAt; at < table.length; at += table.readUInt16LE(at + nextAt))
         table.fill(0, at + countersAt, at + countersAt + counterBytes)
       return table

@@ -84,7 +84,10 @@ export class DnsMonitor {
     }
   }
 
-  /** @throws on standby, so that skepd replaces a monitor to which another process has sent SIGHUP. */
+  /**
+   * Checks that the DNS server responds.
+   * @throws on standby, so that skepd replaces this monitor if some other process has sent it SIGHUP.
+   */
   async ping(): Promise<void> {
     if (this.#isStandingBy) throw new Error('the DNS monitor was told to stand by')
     await this.#tools.server.request({ type: 'ping' })

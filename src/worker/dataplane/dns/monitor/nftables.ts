@@ -4,11 +4,12 @@ import { encodeAttribute, encodeMessage, ipBytes, type NetlinkRequest } from '..
 import { NetlinkSocket } from '../../netlink/socket.js'
 
 /**
- * Encodes the few nf_tables netlink messages that the redirects in a container need, for the family `ip`. The
- * numbers are from the kernel's `linux/netfilter/nf_tables.h`. Running `nft` instead would need two forks, and take
- * much longer than all other work for a container.
+ * Encodes the few nf_tables netlink messages that Skep needs to redirect a container's DNS queries to its own server,
+ * for the family `ip`. The numbers are from the kernel's `linux/netfilter/nf_tables.h`. Running `nft` instead would
+ * need two forks, and take much longer than all other work for a container.
  */
 
+/** `NFNL_SUBSYS_NFTABLES`. */
 const subsystem = 10
 const familyIp = 2
 const NLM_F_CREATE_APPEND = 0x400 | 0x800
@@ -32,6 +33,8 @@ const expression = (name: string, ...attributes: Buffer[]) =>
 
 const portBytes = (port: number) => Buffer.of(port >> 8, port & 0xff)
 
+// An nftables rule is a list of expressions that pass values through registers. `load` copies bytes of the packet into
+// register 1, `compare` tests that register, and `store` puts a constant into any register.
 const store = (register: number, value: Buffer) =>
   expression('immediate', number(1, register), data(2, value))
 const compare = (operator: '==' | '!=', value: Buffer) =>

@@ -6,7 +6,10 @@ import { networkInterfaces } from 'node:os'
 import { SerialQueue } from '../../../../env/serial-queue.js'
 import { libc } from '../../../../env/libc.js'
 
-/** Opens sockets in network namespaces. A socket stays in the namespace in which it was created. */
+/**
+ * Opens sockets in containers' network namespaces, for the DNS server. A socket stays in the namespace in which it was
+ * created.
+ */
 
 const connectTimeoutMs = 2000
 

@@ -16,9 +16,10 @@ export interface Directory {
    */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * The names that a task resolves to its own addresses, by task ID. An application written for Compose may listen on
-   * the name of its service, which it cannot do on a virtual IP. Its health check may call that name, too, so a
-   * starting task of any service reaches itself while the service has no healthy task.
+   * The names that a task resolves to its own addresses, by task ID. There are two cases:
+   * - The service stands for one Compose container. Its application may bind to the service's name, which would fail
+   *   for a virtual IP.
+   * - The task is starting, and no task of its service has started yet. Its health check may call the service's name.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }

@@ -114,6 +114,7 @@ function filterOwnStack(zones: readonly Zone[], taskId: string): readonly Zone[]
   return zones.flatMap((zone) => partsByTask(zone).get(taskId) ?? [])
 }
 
+/** Splits a zone by stack. Maps each task's ID to a zone with only the services and tasks of its own stack. */
 const partsByTask = memoize((zone: Zone): ReadonlyMap<string, Zone> => {
   const tasks = groupBy(zone.endpoints, ({ serviceId }) => serviceId)
   const parts = new Map<string, Zone>()
