@@ -1,3 +1,6 @@
+// The discovery socket is a read-only Docker API for tasks such as Traefik. Each node serves it from a cache, which it
+// fills from the leader with the RPC in this file.
+
 import { Type, type Static } from 'typebox'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { defineCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
@@ -44,9 +47,7 @@ export interface DiscoveryResponse {
   }[]
 }
 
-/**
- * Asks the leader for the objects shown on the discovery socket, a restricted Docker API for proxies such as Traefik.
- */
+/** Asks the leader for a page of objects, or for the changes since an earlier response. */
 export const discoverCall = defineCall({
   name: 'discover',
   callers: ['manager', 'worker'],

@@ -7,6 +7,11 @@ import { SwarmError } from '../../model/errors.js'
 import type { ManagerClient } from '../../node/membership/manager-client.js'
 import { DiscoveryCache } from './worker/cache.js'
 
+/**
+ * Listens on the Unix socket behind the discovery API, a read-only Docker API for tasks such as Traefik. A relay
+ * forwards each task's connections here, and first sends the task's ID. `serve` handles the HTTP requests, with objects
+ * from this node's cache.
+ */
 export const serveDiscovery: ServeTasks = async (env, node, path, serve) => {
   // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
   const getCache = memoize((managers: ManagerClient) => new DiscoveryCache(env, managers))
@@ -29,7 +34,7 @@ export const serveDiscovery: ServeTasks = async (env, node, path, serve) => {
   return () => void server.close()
 }
 
-/** Reads the line with which a relay starts each connection. The relay writes it in one piece. */
+/** Reads the task ID: the first line of each connection, which the relay writes in one piece. */
 function readTaskId(socket: Socket, onRead: (taskId: string) => void): void {
   socket.once('readable', () => {
     const start: unknown = socket.read()

@@ -1,8 +1,8 @@
 import { isOlderThan } from '../../model/api-version.js'
 
 /**
- * A flag for Traefik's entry points. Without it, PHP mistakes a client's `X.Forwarded.For` for the proxy's
- * `X-Forwarded-For` (CVE-2026-88011).
+ * A flag for Traefik's entry points that makes Traefik drop headers whose names imitate another header. Without it, PHP
+ * mistakes a client's `X.Forwarded.For` for the proxy's `X-Forwarded-For` (CVE-2026-88011).
  */
 export const aliasFlag = 'http.aliasheadersstrategy'
 

@@ -1,3 +1,6 @@
+// The RPCs with which managers probe sites and read their request counts. A site is a service with the label
+// `skep.http`. The calls go to the nodes that run a proxy (Traefik).
+
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
@@ -16,7 +19,7 @@ export type SiteProbe = Spec<typeof SiteProbeSchema>
 const ProxyResponseSchema = Type.Object({
   /** Why none of the requested tasks responded, as a phrase to put after "the proxy". */
   fault: Type.Optional(Type.String()),
-  /** Absent without a response. */
+  /** The HTTP status. Absent if no response arrived. */
   status: Type.Optional(Type.Integer({ minimum: 0, maximum: 999 })),
 })
 export type ProxyResponse = Spec<typeof ProxyResponseSchema>
@@ -53,16 +56,16 @@ const TrafficReportSchema = Type.Object({
     Type.Object({
       id: Type.String(),
       serviceId: Type.String(),
-      /** The totals by which a canary is judged. */
+      /** The task's request counts, from which the leader decides whether a canary is worse than the old tasks. */
       judged: CountsSchema,
     }),
   ),
-  /** The nodes that this node cannot reach on the data path. */
+  /** The IDs of the nodes that this node cannot reach over the overlay network. */
   silent: Type.Array(Type.String()),
 })
 export type TrafficReport = Spec<typeof TrafficReportSchema>
 
-/** Asks a node what its proxies have sent to the tasks of some sites. */
+/** Asks a node how many requests its proxies have sent to each task of some sites, and how many have failed. */
 export const trafficCall = defineNodeCall({
   name: 'read-traffic',
   request: Type.Object({ serviceIds: Type.Array(Type.String()) }),

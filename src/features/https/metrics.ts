@@ -2,7 +2,10 @@ import { listSiteStates } from './manager/problems.js'
 import { nodeLabelNames, type Collector } from '../../daemon/metrics/collector.js'
 import { TrafficMeter } from './worker/traffic-meter.js'
 
-/** Every manager reports the certificates of sites, and every node with a proxy its own share of their requests. */
+/**
+ * Prometheus metrics for sites. Every manager reports their certificates. Every node with a proxy reports the requests
+ * that it has served.
+ */
 export const siteMetrics: Collector = (gauge, counter) => {
   const state = gauge(
     'skep_site_certificate_state',

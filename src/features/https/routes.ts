@@ -11,6 +11,7 @@ import { selectServices } from '../../routes/status.js'
 import { serve } from '../../routes/serve.js'
 import { sumVisits } from './calls.js'
 
+/** The API routes that probe a site (a service with the label `skep.http`), and report its request counts. */
 export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext): void {
   probeRoute(app)
 
@@ -34,7 +35,7 @@ export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext):
     return sendJson(reply, { sites, warnings })
   })
 
-  // For the last line of a deployment.
+  // For the summary of failed requests that `skep deploy` prints at its end.
   serve(app, visitorsOperation, async ({ access, query: { name = '', since } }, reply) => {
     const sinceMs = since ? parseTime(since) : env.nowMs() - 60_000
     if (sinceMs === undefined) throw badRequest('since must be a time, such as 2027-01-31T09:30:00Z')

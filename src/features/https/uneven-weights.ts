@@ -1,7 +1,8 @@
 /**
- * Returns the weights of a site's serving tasks while a canary is judged, by task ID. With equal weights, a client
- * whose every second request fails would send all its failures to one of two tasks. The same happens if some weights
- * add up to another, so these are roots of 2, of which no sum equals another.
+ * Returns slightly different load-balancing weights for a site's tasks, by task ID, for use during a canary update.
+ * Equal weights give a strict round robin. If every second request of a client fails, one of two tasks would then get
+ * all failures, and look broken. A similar pattern arises if some weights add up to another. So the weights are
+ * fractional powers of 2, of which no sum equals another.
  */
 export function unevenWeights(tasks: readonly { readonly id: string }[]): ReadonlyMap<string, number> {
   const ids = tasks.map(({ id }) => id).sort()

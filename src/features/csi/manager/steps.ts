@@ -1,3 +1,6 @@
+// Plans and runs the CSI calls that a cluster volume needs: create, attach to a node, unmount, detach and delete.
+// `csi-loop.ts` runs them one at a time. "Attach" is CSI's ControllerPublishVolume.
+
 import { isReleasing } from '../../../model/volumes/cluster-volumes.js'
 import { hasCode } from '../../../model/errors.js'
 import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../../model/objects.js'
@@ -35,7 +38,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
   if (info === undefined) return [{ call: 'create' }]
   if (unconfirmed !== undefined) {
     if (spec.Availability === 'pause') return []
-    // Nodes that still need the volume come last, because their step attaches it again.
+    // Confirm the nodes that still need the volume last, because their step attaches the volume again.
     const others = unconfirmed.filter(({ nodeId }) => !keeps(volume, nodeId))
     return (others.length > 0 ? others : unconfirmed).map((status) => ({ call: 'confirm', status }))
   }
@@ -46,7 +49,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
   })
 }
 
-/** Whether the store has a task on this node that needs the volume. */
+/** Whether the volume is meant to stay attached to this node, because a task there needs it. */
 export function keeps(volume: Volume, nodeId: string): boolean {
   const status = findPublishStatus(volume, nodeId)
   return status !== undefined && !isReleasing(status)
@@ -100,8 +103,9 @@ export async function runStep(
 }
 
 /**
- * Makes the store's record of a volume true for one node, after a restore or recovery. The node confirms that only the
- * store's tasks use the volume. The controller then attaches the volume if there are such tasks, and otherwise detaches it.
+ * Corrects the store's record of a volume for one node, after a restore or recovery of the swarm may have left it out
+ * of date. The node confirms that only tasks known to the store use the volume. The CSI controller then attaches the
+ * volume if there are such tasks, and otherwise detaches it.
  */
 async function confirm(
   peers: { readonly controller: Callee; readonly node: Callee },
@@ -119,7 +123,8 @@ async function confirm(
   const on = (pluginNodeId: string) => ({ volume, pluginNodeId })
   // The two IDs differ if the node was restored on another machine.
   for (const id of new Set([formerId ?? null, currentId])) {
-    // A node could cut off another one that is still writing, by reporting that node's CSI ID as its own.
+    // Never detach an ID that belongs to another node. A malicious node could report that ID as its own, to cut off a
+    // node that is still writing.
     const isOfOther = stored.unconfirmed?.some(
       (other) => other.nodeId !== nodeId && other.pluginNodeId === id,
     )

@@ -5,7 +5,8 @@ import { SwarmError } from '../../../model/errors.js'
 import { csiMessages } from './messages.js'
 import type { CsiMethod, CsiMethods } from './plugin.js'
 
-// Import this file only with `import()`, so that nodes without a CSI plugin never load gRPC.
+// The gRPC client for CSI plugins. Import this file only with `import()`, so that nodes without a CSI plugin never load
+// gRPC.
 
 const { root } = protobuf.parse(csiMessages)
 

@@ -3,7 +3,10 @@ import { listManagedPlugins } from './managed-plugins.js'
 import { NodeCsi } from './node-csi.js'
 import type { ListCsiPlugins } from './plugin.js'
 
-/** @param listPlugins default: the managed plugins of the engine. */
+/**
+ * The worker's side of cluster volumes: it mounts them for tasks, and passes the leader's calls on to CSI plugins.
+ * @param listPlugins default: the managed plugins of the engine.
+ */
 export function csiOnWorker(
   { env, engine, requireUnused }: WorkerContext,
   listPlugins: ListCsiPlugins = () => listManagedPlugins(engine),

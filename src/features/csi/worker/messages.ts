@@ -1,6 +1,6 @@
 /**
- * The messages and fields of CSI that Skep uses. The decoder skips all others. Only the numbers matter on the wire, so
- * some fields have the names that Skep's objects use. Enums are plain numbers here.
+ * The protobuf schema of the CSI messages and fields that Skep uses. The decoder skips all others. Only the field
+ * numbers matter on the wire, so some fields have the names that Skep's objects use. Enums are plain numbers here.
  * Source of the numbers: container-storage-interface/spec csi.proto, version 1.
  */
 export const csiMessages = `

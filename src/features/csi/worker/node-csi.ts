@@ -94,6 +94,7 @@ export class NodeCsi implements ClusterVolumeMounts {
   }
 
   async mountAll({ clusterVolumes }: AssignedTask, signal: AbortSignal): Promise<void> {
+    // The leader has not attached the task's volumes yet, so wait until the caller aborts.
     if (clusterVolumes === undefined) return abortable(signal, new Promise(() => undefined))
     if ('error' in clusterVolumes) throw new TaskError(clusterVolumes.error, { temporary: true })
     for (const volume of clusterVolumes.attached) {
@@ -120,7 +121,10 @@ export class NodeCsi implements ClusterVolumeMounts {
     for (const volume of tasks.flatMap(listAttachedVolumes)) this.#volumes.set(volume.id, volume)
   }
 
-  /** This step gets a fresh timeout, because stopping a slow container may already have used up the caller's. */
+  /**
+   * Unmounts all volumes when the node leaves the swarm, once `removed` says that its containers are gone. This has its
+   * own timeout, because stopping a slow container may already have used up the caller's.
+   */
   async unmountAll(removed: Promise<void>): Promise<void> {
     await withDeadline(this.#env, leaveTimeoutMs, (signal) =>
       Promise.all(

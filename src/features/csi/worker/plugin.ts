@@ -1,3 +1,5 @@
+// The interface of a CSI (Container Storage Interface) plugin, with the types of its requests and responses.
+
 import type { VolumeInfo } from '../../../model/objects.js'
 import type { Topology } from '../../../model/spec/index.js'
 

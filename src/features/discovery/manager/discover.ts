@@ -15,7 +15,8 @@ import {
 import { redact } from './redact.js'
 
 /**
- * Responds to a node's `discoverCall`.
+ * Handles a node's request for the objects that its discovery socket serves. That socket is a read-only Docker API for
+ * tasks such as Traefik. The response has a page of objects, or the changes since a version, without secret fields.
  * @throws {SwarmError} PermissionDenied unless the node has a task labelled `skep.api=discover`.
  */
 export function discover(

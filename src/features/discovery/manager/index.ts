@@ -4,6 +4,9 @@ import { requireNode } from '../../../node/manager/manager-calls.js'
 import { discoverCall } from '../calls.js'
 import { discover } from './discover.js'
 
+/**
+ * The leader responds to the nodes that fetch the objects for their discovery socket, a read-only Docker API for tasks.
+ */
 export const discoveryOnManager: ManagerPart = {
   calls: ({ onLeader }) => [
     onLeader(discoverCall, async (request, manager, caller) => {

@@ -21,7 +21,10 @@ const refreshTimeoutMs = 1000
 const firstLoadMs = 20_000
 const pollMs = 100
 
-/** A node's cache of the redacted objects that the discovery socket serves. It is refreshed only when it is read. */
+/**
+ * A node's cache of the objects that it serves on the discovery socket, a read-only Docker API for tasks such as
+ * Traefik. The cache is refreshed from the leader only when it is read.
+ */
 export class DiscoveryCache {
   readonly #env: Env
   readonly #managers: Pick<Callee, 'call'>
@@ -51,8 +54,8 @@ export class DiscoveryCache {
       if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, refreshTimeoutMs, this.#refresh())
       await this.#refreshed
       if (this.#cache !== undefined) return this.#cache
-      // While a slow refresh is running, the stored refusal is from an earlier one. The node may have received its task
-      // since.
+      // While a slow refresh is running, `#failure` is from an earlier refresh. Ignore that refusal, because the node
+      // may have received a task with the label since.
       const isRefreshing = this.#dueMs === Infinity
       if (!isRefreshing && hasCode(this.#failure, 'PermissionDenied')) throw this.#failure
       if (env.monotonicMs() >= endMs) {

@@ -1,3 +1,5 @@
+// `skep http`: starts and removes the swarm's Traefik proxy, and lists the sites that it serves.
+
 import { Command, InvalidArgumentError } from 'commander'
 import { parseDuration, second } from '../../../model/text/duration.js'
 import { subnets as subnetList } from '../../../model/labels/http.js'

@@ -1,3 +1,6 @@
+// Deploys and upgrades Skep's own proxy: the Traefik service that `skep http on` creates. Users can run their own
+// Traefik instead, which this code leaves alone.
+
 import { isDeepStrictEqual } from 'node:util'
 import type { PlanImage } from '../../../cli/host/images.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
@@ -14,7 +17,7 @@ import { proxyTemplate } from './proxy-service.js'
 /** Whether this is the service of `skep http on`. */
 export const isOwnProxy = ({ Spec }: ServiceResponse) => Spec.Name === proxyName && isProxy(Spec.Labels)
 
-/** Creates or updates the proxy, and waits until it runs. @returns the exit code, as that of `skep deploy`. */
+/** Creates or updates the proxy, and waits until it runs. @returns the exit code that `skep deploy` would have. */
 export async function deployProxy(
   api: DaemonClient,
   spec: ServiceSpec,

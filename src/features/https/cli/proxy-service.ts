@@ -1,3 +1,5 @@
+// Builds the service spec of the Traefik proxy that `skep http on` creates or updates.
+
 import { formatDuration, second } from '../../../model/text/duration.js'
 import { followedImage, systemImages, versionInTag } from '../../../model/images/system-images.js'
 import { defaultProxyMemoryBytes, proxyDirectory, proxyName } from '../../../model/services/sites.js'
@@ -13,7 +15,8 @@ const readTimeoutFlag = 'transport.respondingtimeouts.readtimeout'
 
 const defaultArgs = [
   `--providers.file.directory=${proxyDirectory}`,
-  // By default, Traefik applies a change only every two seconds, and each drain would wait for that.
+  // By default, Traefik applies a change only every two seconds. A task that stops would have to wait that long until
+  // it gets no more requests.
   '--providers.providersthrottleduration=10ms',
   '--metrics.prometheus.addrouterslabels=true',
   '--global.checknewversion=false',
@@ -31,11 +34,14 @@ const countingArgs = [
   'addentrypointslabels=false',
   'buckets=0.4,0.8,1.6,2.4,3.2,5,8,12,20,32',
 ].map((flag) => `--metrics.prometheus.${flag}`)
-/** Defaults of earlier builds, which an update removes. `--read-timeout 1h` is written as `1h0m0s`. */
+/**
+ * Flags that earlier versions of Skep set by default, and that an update removes. A user's `--read-timeout 1h` does not
+ * match them, because it is written as `1h0m0s`.
+ */
 const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
 
 /**
- * Go collects garbage harder at this fraction of the limit. The rest is for Traefik's code and the kernel's buffers.
+ * GOMEMLIMIT as a fraction of the container's memory limit. The rest is for Traefik's code and the kernel's buffers.
  */
 const heapFraction = 0.8
 const replicaRange = { least: 2, most: 5 }

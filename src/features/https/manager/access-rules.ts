@@ -1,3 +1,7 @@
+// Computes who may access a site: its users (`skep.http.auth`) and its allowed addresses (`skep.http.allow`).
+// During an update, tasks of several releases (versions of the spec) run side by side, and their rules may differ. The
+// proxy then admits only the clients that all of them admit.
+
 import { memoize } from '../../../env/memoize.js'
 import { listSpecsInUse } from '../../../manager/policy/good-release.js'
 import { userName, readSecretUsers } from '../../../manager/policy/password-secret.js'
@@ -15,7 +19,7 @@ import { isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 
-/** The clients that a password or an allow list admits, and the IDs of the access rules that this satisfies. */
+/** The clients that a password or an allow list admits, and the IDs of the releases' rules that admit all of them. */
 interface Admitted<T> {
   readonly clients: T
   readonly ids: readonly string[]
@@ -64,7 +68,10 @@ function findCommon<T>(
 const readUsers = (view: View, labels: Labels) => readSecretUsers(view, getAuthSecret(labels) ?? '')
 const readList = (labels: Labels) => readAllowList(labels ?? {}) ?? []
 
-/** Compares users by name, because each new hash has a new salt. They keep their newest passwords. */
+/**
+ * Returns the users that all of a site's releases admit, with their newest passwords. It compares users by name,
+ * because each new hash has a new salt. If the newest secret is unusable, `clients` is the reason.
+ */
 function admittedUsers(view: View, service: Service): Admitted<readonly string[] | string> | undefined {
   const [newest, ...earlier] = labelsWith('auth', view, service)
   if (newest === undefined) return undefined
@@ -106,7 +113,10 @@ export function getNewestAccessRules(view: View, service: Service) {
   }
 }
 
-/** Returns `ServedSite.accessRules`. */
+/**
+ * Returns the IDs of the access rules that the proxy enforces for a site. It sends a task requests only if all of the
+ * task's rules are among them.
+ */
 export function listSatisfiedRules(view: View, service: Service): readonly string[] {
   return [...(admittedAddresses(view, service)?.ids ?? []), ...(admittedUsers(view, service)?.ids ?? [])]
 }
@@ -116,7 +126,7 @@ const readAllowList = memoize((labels: Readonly<Record<string, string>>) =>
   readValidLabel(labels, 'skep.http.allow'),
 )
 
-/** Lists the proxies that may still serve, each with the `Sites.protections` that it has loaded. */
+/** Lists the proxies that may still serve, each with the hashes of the access rules that it has loaded. */
 export function loadedProxies(view: View): readonly { node: Node; loaded: ReadonlySet<string> }[] {
   const tasks = view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
   // The proxies of a removed service are among the stopping tasks.
@@ -127,7 +137,10 @@ export function loadedProxies(view: View): readonly { node: Node; loaded: Readon
   })
 }
 
-/** Whether a proxy may still serve. It runs without skepd, so only its own node can confirm that it has stopped. */
+/**
+ * Whether a proxy may still serve. A proxy keeps running without skepd, so only its own node can confirm that it has
+ * stopped. The task of a node that is down may be marked as orphaned, and still serve.
+ */
 function mayServe(task: Task, { status: { state, sinceMs = 0, wasAnnounced } }: Node): boolean {
   const isGivenUp =
     task.status.state === TaskState.Orphaned && state === 'down' && task.status.timestampMs >= sinceMs

@@ -12,7 +12,7 @@ import { extensionOids, parseCertificate } from '../../../ca/certificate.js'
 import { decodeBytes, children, fromDer, isContext, decodeOid } from '../../../ca/der.js'
 import { parsePrivateKey } from '../../../ca/keys.js'
 
-/** A client of ACME (RFC 8555) with the challenge HTTP-01, and of its renewal information (RFC 9773). */
+/** An ACME client (RFC 8555) for the HTTP-01 challenge, with support for ACME Renewal Information (RFC 9773). */
 
 const text = Type.String()
 const ProblemSchema = Type.Object({ type: text, detail: Type.Optional(text) })

@@ -1,3 +1,6 @@
+// Validates a service with `skep.http` labels (a "site") when it is created or updated. One shared Traefik proxy serves
+// all sites, and reaches them over one overlay network, the proxy network.
+
 import { coversHost } from '../../../ca/site-certificate.js'
 import { normaliseNetworkSpec } from '../../../manager/control/network-spec.js'
 import { hasUnfinishedUpdate } from '../../../manager/orchestrator/dirty.js'
@@ -29,7 +32,7 @@ import { trustRemedy, findTrustFaults } from './site-clients.js'
 import { checkProxyMemory } from './site-memory.js'
 import { checkProtectedWildcards, checkSeesClients, checkSiteSettings } from './site-settings.js'
 
-/** All sites share the proxy network, so its prefix is shorter than that of other networks by this many bits. */
+/** All sites share the proxy network, so its subnet has this many more host bits than that of other networks. */
 const extraAddressBits = 2
 
 /**
@@ -129,8 +132,8 @@ function checkCertificate(view: View, { spec: { Labels } }: Service): void {
 }
 
 /**
- * Refuses conflicting routes. Each path belongs to one service. Stacks can share a host name, but only an administrator
- * may add a path to it then.
+ * Refuses routes of `service` that conflict with those of `other`. Each host name and path belongs to one service. Two
+ * stacks can share a host name, but then only an administrator may add a path to it.
  */
 function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Service): void {
   const isSameStack = getStackName(service) === getStackName(other)

@@ -18,8 +18,9 @@ import { Trial, type TrialFacts } from './trial.js'
 const pollMs = 500
 
 /**
- * Control loop that judges a canary by its traffic. The counts are only in memory, so a new leader starts each
- * comparison again.
+ * Control loop for the label `skep.update.errors`. An update of such a service pauses after its first new tasks, the
+ * canaries. This loop polls the proxies for request counts, and a `Trial` compares the canaries' error rate with that
+ * of the old tasks. The counts are only in memory, so a new leader starts each comparison again.
  */
 export function createCanaryLoop(getCallee: CalleeOf): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {

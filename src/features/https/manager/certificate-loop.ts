@@ -7,13 +7,22 @@ import { hasServingProxy, orderedHosts } from './proxy-state.js'
 import { getAcmeSettings, planNextStep } from './plan.js'
 import { steps } from './steps.js'
 
-/** Limits how many steps begin in `pacingMs`, so that hundreds of new names do not flood the authority. */
+/**
+ * At most this many steps, such as orders, begin within `pacingMs`, so that hundreds of new host names do not flood the
+ * certificate authority.
+ */
 const maxStarts = 4
 const pacingMs = 2000
-/** Timers follow the monotonic clock, and certificates the wall clock, which may jump. */
+/**
+ * Caps each timer, because timers follow the monotonic clock, while certificates expire by the wall clock, which may
+ * jump.
+ */
 const maxTimerMs = 600_000
 
-/** Control loop that obtains and renews the certificates of sites. Its keys are host names. */
+/**
+ * Control loop that obtains and renews the TLS certificates of sites through ACME. For each host name, `plan.ts`
+ * decides what to do and when, and `steps.ts` does it.
+ */
 export function createCertificateLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
@@ -53,7 +62,8 @@ export function createCertificateLoop(web: Web): LoopFactory {
       },
       tick() {
         if (failedSites.take().length > 0) addAll()
-        // Without a proxy, no certificate is in use, so a retired one can go before it has a replacement.
+        // Without a proxy, no certificate is wanted. So one that a key rotation has retired is withdrawn without a
+        // replacement.
         const names = new Set(view.services.countBy('http', 'proxy') > 0 ? wanted() : [])
         // While a site's host names cannot be read, treat no certificate as unused, because it may belong to that site.
         const knowsAll = !sites().some(({ id }) => failedSites.errors.isBackingOff(id))

@@ -19,6 +19,10 @@ import { SiteFeed } from './site-feed.js'
 import { listAccessRuleWarnings } from './access-rules.js'
 import { readTraffic } from './traffic.js'
 
+/**
+ * The manager's side of HTTPS sites (services with the label `skep.http`): control loops, validation, the routes for
+ * the proxies, and findings for `skep status`.
+ */
 export const httpsOnManager: ManagerPart = {
   loops: ({ web, getCallee }) => [
     createCertificateLoop(web),

@@ -1,3 +1,6 @@
+// The HTTPS feature's share of `skep keys rotate`, which assumes that the old keys were stolen. The rotation replaces
+// the ACME account key. The leader then closes the old accounts, and replaces and revokes their certificates.
+
 import { generateKey, privateKeyPem } from '../../../ca/keys.js'
 import type { Env } from '../../../env/env.js'
 import { sorted, withReason, type KeyFinder, type KeyPart } from '../../../manager/keys/key-state.js'
@@ -8,6 +11,9 @@ import type { Patch } from '../../../store/action.js'
 import { getAcmeSettings, isRetired, listRetiredAccounts, retiredChains } from './plan.js'
 import { hasServingProxy, listLaggingProxies } from './proxy-state.js'
 
+/**
+ * Describes the ACME account for the rotation's report: which old accounts are still open, and what the user must do.
+ */
 const acmeAccount: KeyFinder = ({ view, cluster }) => {
   if (cluster.acmeKeyPem === undefined) return undefined
   const { directory } = getAcmeSettings(cluster)
@@ -36,6 +42,7 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
   }
 }
 
+/** Describes the sites' certificates for the rotation's report: which ones are not yet replaced or revoked. */
 const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
   const settings = getAcmeSettings(cluster)
   const certificates = view.certificates
@@ -65,10 +72,7 @@ const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
   }
 }
 
-/**
- * Replaces the ACME account key. The leader's loops then close the old key's accounts, and replace and revoke its
- * certificates.
- */
+/** Replaces the ACME account key, and keeps the old one in `acmeAccounts`, so that its accounts can be closed. */
 function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
   const { acmeKeyPem: keyPem, acmeAccounts: known = [] } = cluster
   if (keyPem === undefined) return {}

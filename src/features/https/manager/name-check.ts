@@ -1,3 +1,6 @@
+// Checks that a host name leads to this swarm before the leader orders its certificate. A failed ACME validation would
+// count against the authority's rate limits.
+
 import { isIP, isIPv6 } from 'node:net'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
@@ -8,7 +11,7 @@ import { challengePath } from '../../../model/services/sites.js'
 
 const timeoutMs = 3000
 const maxAddresses = 32
-/** As at Let's Encrypt. */
+/** Let's Encrypt follows the same number of redirects. */
 const maxRedirects = 10
 /** The errors of a connection to an IPv6 address on a host without IPv6. */
 const noIpv6 = /ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT/
@@ -48,6 +51,7 @@ export async function checkHostName(
         url = next
       } catch (error) {
         if (redirects > 0) return `${way}, which does not answer`
+        // If this host has no IPv6, it cannot test an AAAA record. Accept that record if an A record can be tested.
         const isUntestable = isIPv6(address) && noIpv6.test(errorText(error)) && hasIpv4
         return isUntestable ? undefined : `${record} does not answer on port 80`
       }

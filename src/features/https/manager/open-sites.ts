@@ -1,4 +1,4 @@
-// Finds ways in which a client could bypass a site's password or allow list.
+// Finds ways in which a client could bypass a site's password or allow list, and reports them in `skep status`.
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { getHostname, type Node } from '../../../model/objects.js'
@@ -25,7 +25,7 @@ export function findMissingProtections({
       const nodes = new Set(proxies.flatMap(({ node, loaded }) => (loaded.has(hash) ? [] : node)))
       return [...nodes].map((node): Problem => ({
         id: problemId('protection', service.id, node.id, hash),
-        // A deployment waits for a `not-listening` problem to end.
+        // A deployment waits until a `not-listening` problem ends. It must not wait for a node that is down.
         kind: node.status.state === 'down' ? 'site' : 'not-listening',
         text: `the proxy on ${getHostname(node)} may still serve ${name} without its current ${ruleNames[rule]}`,
         remedies: suggestRemedies(view, node),
@@ -45,7 +45,10 @@ function suggestRemedies(view: View, node: Node): readonly Remedy[] {
   ]
 }
 
-/** Finds the nodes whose new address lies in a subnet that a proxy trusts. */
+/**
+ * Finds the nodes whose address lies in a subnet from which a proxy trusts `X-Forwarded-For` or the PROXY protocol. Any
+ * container on such a node could pose as an allowed client.
+ */
 export function findTrustedNodes(view: View): readonly Problem[] {
   return view.services.by('http', 'proxy').flatMap(({ id, spec }) =>
     findTrustFaults(view, spec).map((fault) => ({

@@ -16,8 +16,9 @@ const learning = { firstMs: 1000, maxMs: 600_000, fractionOfAge: 1 / 2 }
 const probesAtOnce = 4
 
 /**
- * Control loop that keeps `Service.workingUrls` and `Service.outage`. It probes a site only until each route has
- * worked, and while the site fails.
+ * Control loop that notices when a site keeps failing, and stores that in `Service.outage`. It polls the proxies'
+ * request counts, and sends its own requests (probes) while the site fails. It also probes each new route until that
+ * has worked once, and records it in `Service.workingUrls`, so that later errors count as a regression.
  */
 export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
   return ({ store, newQueue, readEach }) => {

@@ -8,7 +8,7 @@ import { isError, mustWork, type ProbeResponse } from './probe.js'
 export const pollMs = 15_000
 /** How long a site may fail before it has an outage. */
 const graceMs = 120_000
-/** The same for 503, with which applications say that they are starting. */
+/** The grace period for status 503, with which applications say that they are starting. */
 export const warmUpMs = 180_000
 /** While most requests fail, probes must succeed for this long to end an outage. */
 const healingMs = 2.5 * pollMs
@@ -26,7 +26,8 @@ const isUnavailable = (response: { readonly status?: number } | undefined): bool
 export const outageId = ({ id, outage }: Service): string => problemId('outage', id, outage?.sinceMs)
 
 /**
- * Whether `error` belongs to the stored outage. An acknowledged maintenance page (503) must not hide a broken release.
+ * Whether the stored outage explains `error`: both are 503, or neither is. An acknowledged maintenance page (503) must
+ * not hide a broken release.
  */
 export const covers = (outage: SiteOutage | undefined, error: ProbeResponse | undefined): boolean =>
   outage !== undefined && (error === undefined || isUnavailable(outage.response) === isUnavailable(error))
@@ -106,7 +107,10 @@ export class OutageWatch {
     return this.#hasLostSuccesses()
   }
 
-  /** The last probes count too, because a broken site may get no second visitor. */
+  /**
+   * Whether most requests of the last minute have failed. Failed probes count too, because a broken site may get no
+   * more visitors.
+   */
   #mostlyFails(): boolean {
     return this.#lastMinute.errors + this.#failedProbes > successes(this.#lastMinute)
   }

@@ -12,9 +12,9 @@ import type {
 import { printable } from '../../../model/text/printable.js'
 import type { View } from '../../../store/schema.js'
 
-/** Decides when a host name's certificate needs work. Times are Unix ms, as those in certificates. */
+/** Decides when to order, renew or remove a host name's ACME certificate. Times are Unix ms, as in certificates. */
 
-/** For failures that cost nothing, such as a wrong DNS record. */
+/** The backoff after failures that do not count against the authority's rate limits, such as a wrong DNS record. */
 const checkBackoff = { firstMs: 2000, maxMs: 60_000 }
 /** Allows five refusals in the first hour, as Let's Encrypt does for failed validations of one name. */
 const refusalBackoff = { firstMs: 2 * 60_000, maxMs: 6 * 3600_000 }
@@ -42,15 +42,16 @@ export function getAcmeSettings({
   }
 }
 
-/** Whether a certificate or an order is from before the last rotation of the keys. */
+/** Whether a certificate or an order belongs to an ACME account key that `skep keys rotate` has replaced. */
 export const isRetired = ({ account }: Pick<IssuedChain, 'account'>, settings: AcmeSettings): boolean =>
   account !== settings.account
 
 type Progress = Pick<HostCertificate, 'issued' | 'failure' | 'former'>
 
 /**
- * `review` asks the authority whether it wants an earlier renewal, and forgets a failed order. `withdraw` stops serving
- * a certificate that has no replacement, so that it can be revoked.
+ * The next action on a certificate. `review` asks the authority whether it wants an earlier renewal, and forgets a
+ * failed order. `withdraw` stops serving a retired certificate that has no replacement, so that it can be revoked.
+ * `remove` deletes the record.
  */
 interface Step {
   readonly kind: 'order' | 'review' | 'withdraw' | 'remove'

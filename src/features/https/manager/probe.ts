@@ -1,3 +1,5 @@
+// Probes a site: the leader has nodes send a request through their proxy, to see whether a route reaches its tasks.
+
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
 import { getHostname, type Node, type Service } from '../../../model/objects.js'
@@ -11,7 +13,7 @@ import { probeCall, type ProxyResponse } from '../calls.js'
 import { failureText } from './plan.js'
 import { listProxyNodes } from './proxy-state.js'
 
-/** The result of a request for one route. Its `fault` names the proxy. */
+/** The result of a probe of one route. If the request reached no task, `fault` says why, and through which proxy. */
 export type ProbeResponse = ProxyResponse & { readonly url: string }
 
 /** Whether the status is 5xx, except 501, which only means that the server does not support GET. */
@@ -62,7 +64,10 @@ export function listUrls(service: Service): readonly string[] {
   return [...new Set(routes.map((route) => formatSiteUrl(route, service.spec.Labels)))]
 }
 
-/** Whether a 5xx from this URL counts as a fault. Some healthy applications always respond to `/` with 5xx. */
+/**
+ * Whether a 5xx from this URL counts as a fault: only if the URL has worked before, or is that of the current outage.
+ * Some healthy applications always respond to `/` with 5xx.
+ */
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
   workingUrls.includes(url) || outage?.response?.url === url
 

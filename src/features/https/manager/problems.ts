@@ -1,3 +1,6 @@
+// Reports on sites (services with the label `skep.http`), their certificates and the proxies, for `skep status` and
+// `skep http ls`.
+
 import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { suggestNotReadyRemedy, suggestPortRemedies } from '../../../manager/problems/ports.js'
 import {
@@ -62,6 +65,7 @@ const maxNoticeMs = 21 * 24 * 3600_000
 
 type SiteFacts = Pick<ProblemFacts, 'view' | 'wholeView' | 'unixMs'>
 
+/** Returns the state of each of a site's routes: its serving tasks, its certificate, and any failure. */
 export function listSiteStates(
   { view: own, wholeView: view = own, unixMs }: SiteFacts,
   service: Service,
@@ -109,6 +113,7 @@ export function listSiteStates(
   })
 }
 
+/** Returns the state of a certificate that Skep orders through ACME. */
 function issuedState(
   { issued, failure: last }: Pick<HostCertificate, 'issued' | 'failure'>,
   unixMs: number,
@@ -131,6 +136,7 @@ function issuedState(
   }
 }
 
+/** Returns the state of a certificate that the user has put in a secret. */
 function ownState(view: View, secret: string, unixMs: number): CertificateState {
   const found = readSecretCertificate(view, secret)
   const failure = (text: string) => ({ failure: { cause: 'secret', text, isUrgent: true } as const })
@@ -178,7 +184,10 @@ export function findSiteProblems(
   return found
 }
 
-/** Finds the host names that a service shares with a stack whose deployers may serve there. */
+/**
+ * Warns if a service shares a host name with another stack whose deployers have a grant for that name. To a browser,
+ * both are the same origin.
+ */
 export function findSharedHostWarnings(view: View, service: Service): readonly Warning[] {
   const listHosts = ({ spec }: Service) => listSitePrefixes(spec.Labels).map(({ host }) => host)
   const { Name: name } = service.spec
@@ -252,7 +261,7 @@ export function findOutageProblems(service: Service): readonly Problem[] {
 
 /** Finds the proxies that do not work, and the nodes that cannot forward requests to a proxy. */
 export function findProxyProblems(view: View): readonly Problem[] {
-  // A paused container has an error, which its service's state shows with the remedy.
+  // Skip paused containers. They have a task error, which the service's state already shows with a remedy.
   const hangs = ({ status }: Task) => status.proxy?.frozen === true && status.err === undefined
   return listProxyTasks(view)
     .filter((task) => servesAsDesired(task) && (isPortless(task) || hangs(task)))

@@ -1,3 +1,6 @@
+// Reads the store for the proxies (Traefik tasks): where they run, and which routes, access rules and certificates they
+// must load. A site is a service with the label `skep.http`.
+
 import { createHash } from 'node:crypto'
 import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { listSpecsInUse } from '../../../manager/policy/good-release.js'
@@ -143,8 +146,8 @@ export function collectSites(view: View, tryKey = noBoundary): Sites {
 }
 
 /**
- * Returns a site's certificates and keys. Omits those of earlier releases unless they have another host name, because
- * a proxy could prefer them to the new ones.
+ * Returns a site's certificates and keys. It includes those of earlier releases only if one of these still serves
+ * another host name, because a proxy could otherwise prefer an old certificate to the new one.
  */
 function listSiteCertificates(view: View, service: Service): readonly ChainAndKey[] {
   const hosts = new Set(listSitePrefixes(service.spec.Labels).map(({ host }) => host))

@@ -25,7 +25,10 @@ interface Context {
 /** Each job resolves with true if nothing is left to retry. */
 const jobs = { accounts: closeAccounts, certificates: revokeCertificates }
 
-/** Control loop that closes the ACME accounts of replaced keys, and revokes their certificates. */
+/**
+ * Control loop that cleans up after `skep keys rotate`: it closes the ACME accounts of the replaced keys, and revokes
+ * their certificates.
+ */
 export function createRetirementLoop(web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue(backoff)
@@ -34,7 +37,8 @@ export function createRetirementLoop(web: Web): LoopFactory {
     return {
       name: 'retirement',
       onChange({ table, before, after }) {
-        // The loop's own record of a failure must not end its backoff.
+        // React only to new keys and accounts. The loop stores its failures in the same objects, and these writes must
+        // not cut its backoff short.
         const isNews =
           (table === 'clusters' &&
             (before?.acmeKeyPem !== after?.acmeKeyPem ||

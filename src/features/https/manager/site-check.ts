@@ -18,9 +18,10 @@ import { listSiteStates } from './problems.js'
 const errorsMs = 15_000
 
 /**
- * Fails a deployment's check while a route does not reach its tasks, or responds with 5xx. Unchanged sites are probed
- * too, because a change to their database can break them. A site that is only unavailable has not failed, and has no
- * deadline.
+ * Returns the check that a deployment runs on its sites (services with the label `skep.http`). It probes each route
+ * through the proxies, and fails while a route does not reach its tasks, or responds with 5xx.
+ * A failure with `isFinal` fails the deployment, and any other makes it wait. A site that only says that it is
+ * unavailable is never final. Unchanged sites are probed too, because a change to their database can break them.
  */
 export function createSiteCheck({
   env,
@@ -55,7 +56,7 @@ export function createSiteCheck({
         isFinal,
       })
       const isExcused = isAccepted(service) || isUnrelated(service, deployment)
-      // After the verdict, the outage loop probes such a site.
+      // Once the deployment's attempt has ended, the outage loop probes a site with an outage.
       if (outage !== undefined && deployment.attempt?.state !== 'running')
         return isExcused ? undefined : failure('its site still fails', true)
       const responses = await probeRoutes(service, signal)
@@ -69,7 +70,7 @@ export function createSiteCheck({
       const hasWorked = first !== undefined && service.workingUrls?.includes(first.url) === true
       const hasErrors = first !== undefined && first.fault === undefined && !isUnavailable(first.status)
       const isFinal = hasErrors && checkedForMs >= errorsMs
-      // A maintenance page fails no deployment. But it becomes a problem, so that a person can acknowledge it.
+      // A maintenance page (503) fails no deployment. But it becomes an outage, which a user can acknowledge.
       const isOutage = isFinal || (first?.status === 503 && checkedForMs >= warmUpMs)
       const blamed = (nowMs: number): SiteOutage => ({
         ...(outage && covers(outage, first) ? outage : newOutage(nowMs, first)),

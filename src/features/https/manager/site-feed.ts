@@ -7,7 +7,10 @@ import { isDesired, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
 import { listProxyTasks, collectSites } from './proxy-state.js'
 
-/** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
+/**
+ * Supplies the dispatcher with the sites' routes and TLS keys, which it sends only to the nodes that run a proxy. The
+ * result is cached until a commit changes it. `onCommit` and `invalidate` return the IDs of the nodes to update.
+ */
 export class SiteFeed implements SiteSource {
   readonly #view: View
   readonly #tryKey: TryKey
@@ -56,7 +59,7 @@ function concernsSites(view: View, change: Change): boolean {
   }
   if (change.table === 'tasks') {
     const { before, after } = change
-    // A slot may return to a release whose protection no other task has.
+    // A new task may run an earlier release, with an access rule that no other task has.
     if (before === undefined) return listAccessRules(after?.serviceAnnotations.labels).length > 0
     const hasLeft = isDesired(before) && (after === undefined || !isDesired(after))
     if (!hasLeft) return false

@@ -1,5 +1,5 @@
-// Limits the memory that sites take in a proxy. Each proxy loads the routes of all stacks, and a short label can expand
-// to megabytes there.
+// Estimates how much memory a site's routes take in Traefik, and refuses a spec that would need too much. Each proxy
+// loads the routes of all stacks, and a short label can expand to megabytes there.
 import { groupBy } from '../../../env/group-by.js'
 import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
@@ -22,10 +22,16 @@ import type { View } from '../../../store/store.js'
 import { listNodeAddresses, listTrustedSubnets, withoutNodes } from './site-clients.js'
 import { getNewestAccessRules } from './access-rules.js'
 
-/** The fractions of a proxy's memory for routes. The rest is for requests. */
+/**
+ * The fractions of a proxy's memory that the routes of one stack, and of all stacks, may take. The rest is for
+ * requests.
+ */
 const fractions = { stack: 1 / 4, swarm: 3 / 4 }
 
-/** Traefik's memory for each of these while it reloads, measured with 3.7.1. It repeats most of them for each router. */
+/**
+ * The bytes that Traefik needs for each of these items while it reloads, measured with 3.7.1. It keeps a separate copy
+ * of most items for each router.
+ */
 const bytesPer = {
   router: 30_000,
   task: 2000,
@@ -42,7 +48,7 @@ interface Footprint {
 }
 
 const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
-/** The routers that refuse other spellings of a protected path. */
+/** The memory of the routers that refuse other spellings of a protected path, such as `/ADMIN` for `/admin`. */
 const spellingBytes = ({ path }: UrlPrefix) => 4 * bytesPer.router + path.length * bytesPer.protectedCharacter
 
 /**
@@ -64,7 +70,8 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
     const listItems =
       (allow ? withoutNodes(allow, nodes).length : 0) + (typeof users === 'object' ? users.length : 0)
     const isSticky = trusted > 0 && readValidLabel(Labels, 'skep.lb') === 'sourcehash'
-    // Each kind of client has a router on both ports, and a second pair for logins. Probes have one router.
+    // Each kind of client (direct, or behind a load balancer) has a router on port 80 and one on 443. A site with
+    // passwords has a second pair for logins. Probes have one router.
     const pairs = users === undefined ? 1 : 2
     const toAllTasks = 1 + 2 * pairs * (isProtected && trusted > 0 ? 2 : 1)
     const toOneTask = isSticky ? 2 * pairs * tasks : 0
@@ -78,7 +85,7 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
       return (
         challenge +
         toAllTasks * (router + ofLists + tasks * (bytesPer.task + name)) +
-        // Its pattern for addresses takes as much as a router.
+        // A sticky router counts twice, because its pattern for client addresses takes as much memory as a router.
         toOneTask * (2 * router + ofLists) +
         (isProtected ? spellingBytes(prefix) : 0)
       )
@@ -90,7 +97,10 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
   }
 }
 
-/** Sums the sites' memory, plus the routers with which each exact host name blocks its wildcard's protected paths. */
+/**
+ * Sums the sites' memory. If a wildcard site such as `*.example.org/admin` is protected, each matching exact host name
+ * needs routers that block that path too, so these are added.
+ */
 export function totalBytes(sites: readonly Footprint[]): number {
   const names = groupBy(
     new Set(sites.flatMap(({ prefixes }) => prefixes.map(({ host }) => host))),

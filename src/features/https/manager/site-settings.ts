@@ -1,4 +1,5 @@
-// Refuses a setting for routing or access that would not apply on every path to a site. Does no I/O.
+// Validates the routing and access labels of a site (a service with `skep.http`). It refuses settings that would have
+// no effect or could be bypassed, such as a password on a site that also publishes its port. Does no I/O.
 import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { badLabel, readLabel } from '../../../model/labels/index.js'
 import { isJob } from '../../../model/services/service-mode.js'

@@ -1,3 +1,6 @@
+// The steps that order, review, withdraw and remove one host name's ACME certificate. `plan.ts` chooses the step, and
+// `certificate-loop.ts` runs it on the leader.
+
 import { AcmeError, computeThumbprint, withAcmeSession } from './acme.js'
 import { createHostCsr } from '../../../ca/csr.js'
 import { generateKey, parsePrivateKey, privateKeyPem } from '../../../ca/index.js'
@@ -13,8 +16,8 @@ import { checkHostName } from './name-check.js'
 import { recordFailure, isRetired, type AcmeSettings } from './plan.js'
 
 /**
- * How long the proxies get to load a new route. Before that, a failed check does not count, and no order begins without
- * a check.
+ * How long the proxies get to load a new route. A failed check of the host name is repeated for this long. If that
+ * check is turned off, an order waits for this long instead.
  */
 const settleMs = 4000
 const recheckMs = 500
@@ -153,7 +156,10 @@ async function fail(
     env.log.warn({ host, err: failure.text }, 'could not obtain a certificate; retrying')
 }
 
-/** Ends the order, and keeps the previous certificate among the former ones. */
+/**
+ * Stores a new certificate, or none, and clears the order. The previous certificate stays in `former` until it expires,
+ * so that it can be revoked after a key rotation.
+ */
 function replace(context: StepContext, issued: HostCertificate['issued']): Promise<void> {
   return save(context, ({ issued: previous, former = [] }) => ({
     issued,

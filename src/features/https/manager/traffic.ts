@@ -1,3 +1,5 @@
+// Collects the request counts of sites from the nodes that run a proxy, and adds them up.
+
 import { mapLimit } from '../../../env/map-limit.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { errorText } from '../../../model/errors.js'

@@ -1,3 +1,6 @@
+// The statistics of a canary update. A "trial" compares the error rate of the first new tasks (canaries) with that of
+// the old tasks that serve beside them (controls), from the proxies' request counts. `canary-loop.ts` feeds it.
+
 import type { CanaryVerdict } from '../../../manager/orchestrator/update/canary.js'
 import type { Task } from '../../../model/objects.js'
 import { countsSince, noCounts, sumCounts, type Counts, type TrafficReport } from '../calls.js'
@@ -11,7 +14,9 @@ const minRequests = 20
 const minDeviations = 4
 /** The lower threshold for the single test at the end of a trial, if the old version has errors too. */
 const finalDeviations = 2.5
-/** How long a trial with excess errors may go on beyond the monitor period. */
+/**
+ * How long a trial may go on beyond `update_config.monitor` while the canary's error rate is near the limit or above.
+ */
 const watchMs = 120_000
 /**
  * A request without a response counts as an error only after this time, which is longer than a node needs to notice
@@ -37,6 +42,7 @@ export interface TrialFacts {
   readonly controls: readonly TriedTask[]
   /** By task ID. The proxies share out the requests in these proportions. */
   readonly weights: ReadonlyMap<string, number>
+  /** Whether the drain of a node waits for this trial, which shortens the trial. */
   readonly delaysDrain: boolean
 }
 
@@ -54,8 +60,8 @@ interface Source {
   /** Oldest first. The first entry is the sum of all samples older than `settleMs`. */
   samples: readonly Sample[]
   /**
-   * The sample being collected. It ends only when an old task responds, because until then a fault may have hit both
-   * versions.
+   * The sample being collected. It ends only when an old task responds, which shows that the canary's errors were not
+   * caused by a fault that hit both versions.
    */
   next: Pair
   /** All counts, including those from before the canary's first response. */
@@ -126,8 +132,8 @@ export class Trial {
     if (canaries.length === 0) return undefined
     const sources = [...this.#sources.values()]
     const compared = sumPairs(sources.flatMap(({ samples }) => samples))
-    // A proxy counts a request when it ends, and failed ones end sooner. To avoid that bias, count open ones as
-    // successes.
+    // A proxy counts a request only when it ends, and failed requests end sooner. To avoid that bias, estimate the
+    // canary's open requests from its weight, and count them as successes.
     const sent = sentToCanaries(compared.old.requests, facts)
     const open = { ...noCounts, requests: Math.max(0, sent - compared.fresh.requests) }
     const isBad = (fresh: Counts) => isWorse(sumCounts([fresh, open]), compared.old, this.#limit)

@@ -6,8 +6,9 @@ export const maxChallengeClients = 256
 const timeoutMs = 5000
 
 /**
- * Creates the server to which a proxy forwards ACME's challenges. The response is the token and the account's
- * thumbprint. So it needs no list of tokens, and helps no other account.
+ * Creates the HTTP server to which a proxy forwards ACME HTTP-01 challenges. The response to any token is that token
+ * plus the thumbprint of the swarm's ACME account key. So the server needs no list of pending tokens, and its responses
+ * are useless to any other account.
  */
 export function challengeServer(thumbprint: () => string): Server {
   const server = createServer(({ method, url = '' }, response) => {

@@ -1,5 +1,7 @@
-// Parses Traefik's metrics. A router counts each request once, with the status that the visitor got. A Traefik service
-// counts each attempt to reach it, so each port of each task gets its own. Does no I/O.
+// Parses Traefik's Prometheus metrics into request counts. Does no I/O.
+// The counts of a site come from Traefik's routers, which count each request once, with the status that the visitor
+// got. The counts of a task come from Traefik's services, which count each attempt. For that purpose, each port of each
+// task is a separate Traefik service. The names of routers and services carry Skep's IDs.
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
 import { noCounts, noVisits, sumCounts, sumVisits, type Counts, type Visits } from '../calls.js'
@@ -20,13 +22,17 @@ export const waitServiceName = (route: string): string => `wait-${route}`
 
 const counterLine =
   /^(traefik_(?:service_requests_total|router_requests_total|router_request_duration_seconds_\w+(?=\{.*service="wait-))\{.*\}) (\d[\d.e+-]*)$/gm
-/** For gRPC, Traefik counts its status instead: INTERNAL, UNAVAILABLE and DATA_LOSS. UNKNOWN may be a success. */
+/**
+ * For gRPC, Traefik records the gRPC status as the code. 13 to 15 are INTERNAL, UNAVAILABLE and DATA_LOSS. UNKNOWN does
+ * not count, because it may be a success.
+ */
 const isError = (code: number) => code >= 500 || [13, 14, 15].includes(code)
 /**
  * Traefik's statuses for a client that left before the response, and for a request that exceeded the limit of waiting
  * ones.
  */
 const [abandoned, overflow] = [499, 429]
+/** The statuses of permanent redirects and of refused access, which the proxy itself sends. */
 const bounces = [301, 308, 401, 403]
 const parseStatusCode = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
 
@@ -37,8 +43,8 @@ export const parseCounters = (metrics: string): ProxyCounters =>
 const maxLineLength = 4096
 
 /**
- * Reads Traefik's metrics piece by piece, and returns only the lines for `parseCounters`. Each client chooses the labels
- * `method` and `protocol`, so their series are added up. Only plain HTTP stays apart.
+ * Reads Traefik's metrics as a stream, and returns only the lines for `parseCounters`. It adds up the series that
+ * differ only in `method` or `protocol`, because clients can create many of those. Only `protocol="http"` is kept.
  * @returns undefined if the metrics are longer than `maxBytes`.
  */
 export async function condenseMetrics(

@@ -8,9 +8,10 @@ const stillMs = 1000
 const usualResponseMs = 200
 
 /**
- * Finds the proxies that are paused or stopped by a signal. The kernel still accepts their connections, so only a
- * request reveals them. A slow proxy does not count: taking it out would drop its clients' connections and overload the
- * next proxy.
+ * Detects frozen proxies on this node: Traefik containers that are paused, or stopped by a signal. The kernel still
+ * accepts their connections, so this class sends each proxy a request, and watches its CPU time if no response comes.
+ * A proxy that is only slow does not count: taking it out would drop its clients' connections and overload the next
+ * proxy.
  */
 export class FreezeWatch {
   readonly #env: Env

@@ -3,6 +3,10 @@ import type { WorkerContext, WorkerPart } from '../../../worker/agent/part.js'
 import { probeCall, trafficCall, trafficHourCall, visitsCall } from '../calls.js'
 import { Proxies } from './proxies.js'
 
+/**
+ * The worker's side of HTTPS sites. It configures the proxies (Traefik tasks) on this node, and handles the managers'
+ * calls to probe a site or read its request counts.
+ */
 export function httpsOnWorker({
   env,
   tasks,

@@ -1,4 +1,5 @@
-// Limits how much of a proxy's time one client can spend on bcrypt. Pure.
+// Builds a rate limit for sites with basic auth, so that one client cannot keep the proxy busy with bcrypt. Does no
+// I/O.
 import { createHash } from 'node:crypto'
 import { matcher } from './traefik-rules.js'
 
@@ -19,12 +20,12 @@ export function loginLimit(users: readonly string[] = []) {
   const costs = users.flatMap((line) => /:\$2.\$(\d+)/.exec(line)?.[1] ?? []).map(Number)
   if (costs.length === 0) return undefined
   const average = roundsPerSecond / 2 ** Math.max(...costs)
-  // The salts keep this name secret, and all proxies agree on it.
+  // The salts in the hashes make the cookie's name unguessable, and all proxies derive the same name.
   const name = `skep-${createHash('sha256').update(users.join()).digest('hex').slice(0, 24)}`
   return {
     rate: { average, burst: burstSeconds * average },
     cookie: { name, httpOnly: true },
-    /** Matches the requests that count. */
+    /** A Traefik rule that matches the requests to limit: those with a password and without the cookie. */
     condition: `${matcher('HeaderRegexp', 'Authorization', '.')} && !${matcher('HeaderRegexp', 'Cookie', name)}`,
   }
 }

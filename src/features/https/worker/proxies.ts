@@ -30,18 +30,23 @@ import { TrafficMeter } from './traffic-meter.js'
 
 /** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
 const timeoutMs = 5000
-/** The statuses that a wrong scheme causes. An application may respond with them too. */
+/**
+ * The statuses that result if the proxy speaks the wrong scheme to a task, such as HTTP to a TLS port. An application
+ * may respond with them too.
+ */
 const schemeErrors = [400, 500, 502]
 
 /**
- * Keeps the configuration of this node's proxies up to date. The keys are only in memory. So after a restart of skepd,
- * the proxies keep their files until the managers have sent the sites again.
+ * Keeps the configuration of this node's proxies (Traefik tasks) up to date. It combines the sites from the managers
+ * with the task addresses in the network tables.
+ * skepd holds the sites' TLS keys only in memory. So after a restart of skepd, the proxies keep their configuration
+ * files until the managers have sent the sites again.
  */
 export class Proxies implements ProxyRoutes {
   readonly meter: TrafficMeter
   readonly #env: Env
   readonly #tasks: () => Iterable<TaskManager>
-  /** By the service ID of a site. */
+  /** Isolates failures to build one site's configuration, by the site's service ID. */
   readonly #errors: ErrorBoundary
   readonly #freezes: FreezeWatch
   readonly #closing = new AbortController()
@@ -147,8 +152,8 @@ export class Proxies implements ProxyRoutes {
       try {
         await proxy.reload(deadline)
         const { status, location } = await proxy.ask(url, deadline, isProtected(site))
-        // Many applications only redirect at `/`, so follow the redirect. That request goes without skepd's key,
-        // because a task has chosen its path.
+        // Many applications only redirect at `/`, so follow the redirect. That request lacks the header that lets skepd
+        // bypass access rules, because a task has chosen its path.
         const next = status < 400 ? this.#ownPage(prefix, url, location) : undefined
         if (next !== undefined) return { status: (await proxy.ask(next, deadline)).status }
         const spoken = schemeErrors.includes(status)

@@ -23,7 +23,11 @@ import { detectSchemes } from './schemes.js'
 import { keyHeader, metricsPath, type ProxyConfig } from './traefik-config.js'
 
 const pollBackoff = { firstMs: 10, maxMs: 100 }
-/** The status of Traefik's service `noop@internal`. */
+/**
+ * The status with which Traefik's service `noop@internal` responds. Each version of the routes file has a "marker"
+ * route to that service, whose path contains the file's hash. So this status shows that Traefik has loaded that
+ * version.
+ */
 const markerStatus = 418
 const maxMetricsBytes = 48 * 2 ** 20
 const greetingMs = 2000

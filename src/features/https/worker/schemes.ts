@@ -1,3 +1,5 @@
+// Detects whether a task's port speaks HTTP, HTTPS or h2c, so that a failed probe can suggest the right `skep.http`.
+
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { connect } from 'node:tls'

@@ -1,4 +1,5 @@
-// The part of Traefik's configuration that serves one site. Pure.
+// Builds the Traefik routers, services and middlewares that serve one site (a service with the label `skep.http`). Does
+// no I/O.
 import { createHash } from 'node:crypto'
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
@@ -33,7 +34,7 @@ export interface SiteInput extends Pick<Sites, 'trusted'> {
   /** The tasks in the proxy network. */
   readonly endpoints: readonly DataPathEndpoint[]
   readonly peers: Peers
-  /** Matches only the requests of this node's skepd. */
+  /** A Traefik rule that matches only the requests of this node's skepd. */
   readonly ownRule: string
 }
 
@@ -51,7 +52,7 @@ interface Handler {
 }
 type Router = Handler & { readonly rule: string; readonly priority: number }
 
-/** A task's service in a balancer. */
+/** The Traefik service of one task, as a member of a weighted load balancer. */
 interface WeightedService {
   readonly name: string
   readonly weight: number
@@ -152,7 +153,7 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
         ...servedBy(name),
       })
     }
-    // A CDN may redirect the authority to port 443.
+    // Route ACME challenges to skepd on both ports, because a CDN may redirect the certificate authority to port 443.
     if (tls === 'auto')
       yield* onBothPorts(`challenge-${hashText(host)}`, {
         rule: `${hostRule(host)} && ${matcher('PathPrefix', challengePath)}`,
@@ -172,7 +173,8 @@ function* routeEntries(
 ): Generator<TraefikEntry> {
   const onTrial = site.balancing === 'uneven' ? input.endpoints.filter(({ serving }) => serving) : []
   const weights = unevenWeights(onTrial)
-  // A route that the update adds leads only to the canary, so nothing tells whether its errors are the release's fault.
+  // A route that the update adds leads only to the canary. Without old tasks to compare with, its errors must not count
+  // against the canary.
   const isJudged = onTrial.every(({ routes = [] }) => hasRoute(routes, prefix))
   const weightedServices: WeightedService[] = []
   for (const { task, route } of listPrefixTargets(site, prefix, input)) {
@@ -180,6 +182,7 @@ function* routeEntries(
     weightedServices.push({ name: service, weight: weights.get(task.id) ?? 1 })
     yield ['services', service, buildService([{ task, route }])]
   }
+  // If no task serves, but a replacement is starting (`isAwaited`), requests wait for it instead of failing.
   const awaited = routedTasks(site, prefix, input.endpoints).filter(({ task }) => task.isAwaited)
   const mustWait = weightedServices.length === 0 && awaited.length > 0
   yield ['services', name, balancer(site, weightedServices)]
@@ -204,7 +207,8 @@ function* routeEntries(
     yield* onSitePorts(`${name}-${at}`, site, { rule, priority, ...handler })
     if (limit === undefined) continue
     const login = `${name}-${at}-login`
-    // Only a sticky balancer adds a cookie without replacing those of the application.
+    // The login sets the cookie that lifts the rate limit. Only a sticky balancer adds a cookie without replacing those
+    // of the application.
     yield [
       'services',
       login,
@@ -233,7 +237,8 @@ function* routeEntries(
 
 function* onSitePorts(name: string, { tls }: ServedSite, router: Router): Generator<TraefikEntry> {
   if (tls !== 'off') yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
-  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So access rules come after it.
+  // The redirect to HTTPS lets a request pass if a trusted load balancer says that it came by HTTPS. So port 80 needs
+  // the access rules too, after the redirect.
   const middlewares = [...(tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
   yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'], middlewares }]
 }
@@ -260,7 +265,11 @@ export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikE
 export const isProtected = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
 const forbidden = { ...servedBy('skep-403'), ...uncounted }
 
-/** Lists the kinds of clients of a route, and what happens to each. @param tasks the names of the tasks' services. */
+/**
+ * Lists the kinds of clients of a route, such as direct ones and those behind a trusted load balancer, with the Traefik
+ * conditions, service and middlewares for each.
+ * @param tasks the names of the tasks' Traefik services.
+ */
 function* clientRoutes(
   service: string,
   site: ServedSite,
@@ -300,8 +309,9 @@ function matchClientAddress(ends: readonly string[]): string {
 }
 
 /**
- * Traefik hashes only the address of its peer, and a CDN has many addresses. So forwarded clients are assigned by the
- * end of their own address. This is rendezvous hashing: a task that comes or goes moves only its own clients.
+ * Assigns clients behind a CDN or load balancer to tasks, for `skep.lb=sourcehash`. Traefik hashes only the address of
+ * its direct peer, and a CDN has many addresses. So clients are assigned by the last two characters of their own
+ * address. This is rendezvous hashing: a task that comes or goes moves only its own clients.
  */
 function distributeAddresses(tasks: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const rivals = tasks.map((name) => ({

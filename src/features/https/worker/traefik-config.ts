@@ -24,11 +24,11 @@ import { noBoundary } from '../../../env/error-boundary.js'
 export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
   /** The content of Traefik's file. */
   readonly text: string
-  /** A path that only this version of the file serves. */
+  /** A URL path that only this version of the file serves. skepd polls it to see when Traefik has loaded the file. */
   readonly markerPath: string
   /**
-   * Marks the requests of skepd, which pass all access rules. The address would not do, because the PROXY protocol can
-   * claim any.
+   * A secret that marks the requests of skepd, which pass all access rules. The source address would not be enough,
+   * because a client can claim any address through the PROXY protocol.
    */
   readonly key: string
 }
@@ -36,7 +36,7 @@ export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
 export interface ProxyInput extends Pick<SiteInput, 'endpoints' | 'peers'> {
   readonly sites: Sites
   readonly key: string
-  /** For unknown names. Without one, Traefik spends a second of each reload on a new RSA key. */
+  /** The certificate for unknown host names. Without one, Traefik spends a second of each reload on a new RSA key. */
   readonly defaultCertificate: ChainAndKey
 }
 
@@ -83,7 +83,7 @@ const middlewares = {
 
 const serversTransports = {
   skep: {
-    // No certificate names a task's address.
+    // Skip verification for tasks that speak HTTPS, because no certificate names a task's IP address.
     insecureSkipVerify: true,
     // Traefik's own transport has this many. Others get only 2 by default.
     maxIdleConnsPerHost: 200,

@@ -1,4 +1,5 @@
-// The rules and priorities of Traefik's routers. Pure. The labels' parsers allow no character that could end a quote.
+// Builds the rule expressions and priorities of Traefik's routers. Does no I/O. Nothing is escaped here, because the
+// parsers of the labels allow no character that could end a quoted string.
 import { isWildcardHost, type UrlPrefix } from '../../../model/services/sites.js'
 
 /** Formats one condition, such as ``Path(`/api`)``. */
@@ -24,18 +25,26 @@ export function prefixRule({ host, path }: UrlPrefix): string {
     : `${hostRule(host)} && (${matcher('Path', path)} || ${matcher('PathPrefix', `${path}/`)})`
 }
 
-/** Some servers read these as a slash, a dot, or the start of a segment's parameters. Traefik leaves them encoded. */
+/**
+ * Patterns for text that some servers read as a slash, a dot, or the start of a segment's parameters, while Traefik
+ * leaves it encoded. An attacker could use such text to reach a protected path through a public route.
+ */
 const slash = String.raw`([/\\\x{ff0f}\x{ff3c}]|%(25)*(2f|5c))`
 const dot = String.raw`([.\x{2024}\x{2025}\x{fe52}\x{ff0e}]|%(25)+2e)`
 const semicolon = '(;|%(25)*3b)'
 const segmentEnd = String.raw`($|${slash}|${semicolon}|[\x00-\x20]|%3f|%23)`
 const separator = `((${semicolon}[^/]*)?${slash})+`
 
-/** Anything but plain ASCII. A server may drop it, decode it again, or fold it into a letter. */
+/**
+ * Matches a non-ASCII character, a blank, or a percent escape. A server may drop it, decode it again, or fold it into a
+ * letter.
+ */
 const odd = String.raw`([^!-~]|%[\da-fu]*)`
 /** A character of a segment that may end up as ASCII: Latin letters in all their forms, marks, blanks and invalid bytes. */
 const nearAscii = String.raw`[\x00-.0-\x{36f}\x{1680}\x{180e}\x{1d00}-\x{24ff}\x{3000}\x{fb00}-\x{fb06}\x{fe00}-\x{ffff}\x{1d400}-\x{1d7ff}]`
-/** One character, or the letters for which one can stand, as `ß` does. */
+/**
+ * Splits a path into single characters, or into letter groups that one character can stand for, as `ß` does for `ss`.
+ */
 const glyphs = /s[st]|ff?[il]|ff|./gi
 
 function listSpellings(glyph: string): string {
@@ -47,7 +56,7 @@ function listSpellings(glyph: string): string {
 export function spellingsRule({ host, path }: UrlPrefix): string {
   const starts = [
     `${path.replace(glyphs, listSpellings)}([.]|${odd})*`,
-    // The first pattern alone would also match each long word in another script.
+    // The first pattern alone would also match any long word in a non-Latin script.
     `(${separator}${nearAscii}+){${path.split('/').length - 1}}`,
   ]
   return [hostRule(host), ...starts.map((start) => matcher('PathRegexp', `(?i)^${start}${segmentEnd}`))].join(
@@ -75,7 +84,7 @@ export const oddMethodsRule = [
   `(!${isPost} && ${hasHeader('Content-Type', '^application/grpc')})`,
 ].join(' || ')
 
-/** The routers of one URL prefix, from the last that Traefik tries to the first. */
+/** The kinds of routers that one URL prefix has, from the lowest priority to the highest. */
 const ranks = ['spellings', 'direct', 'forwarded', 'sticky', 'probe'] as const
 export type Rank = (typeof ranks)[number]
 
@@ -84,8 +93,8 @@ export const firstPriority = 1_000_000
 const namePriority = 10_000
 
 /**
- * Returns a router's priority: exact host names before wildcards, then longer paths first. Leaves a gap for the login
- * router.
+ * Returns a router's priority: exact host names before wildcards, then longer paths first. The factor 2 leaves
+ * `priority + 1` free for the router that limits logins.
  */
 export function computePriority({ host, path }: UrlPrefix, rank: Rank): number {
   return (isWildcardHost(host) ? 1 : namePriority) + 2 * (path.length * ranks.length + ranks.indexOf(rank))

@@ -34,7 +34,10 @@ interface TaskTraffic {
   readonly seenAtMs: number
 }
 
-/** Adds up the counters of this node's proxies. Traefik's own counters are lost when a proxy or a task ends. */
+/**
+ * Adds up the request counters of this node's proxies (Traefik tasks), per task and per site. Traefik's own counters
+ * are lost when a proxy or a task ends.
+ */
 export class TrafficMeter {
   readonly #env: Env
   readonly #proxies: RunningProxies
@@ -102,7 +105,7 @@ export class TrafficMeter {
 
   #sample(): void {
     this.#cancelTimer = this.#env.after(sampleMs, () => this.#sample())
-    // `report` gives the same error to those who need the counts.
+    // Log only at debug level, because `report` throws the same error to the callers that need the counts.
     this.#refresh().catch((error: unknown) =>
       this.#env.log.debug({ err: error }, "cannot read a proxy's counters"),
     )
@@ -123,7 +126,7 @@ export class TrafficMeter {
     for (const id of this.#counters.keys()) if (!proxies.has(id)) this.#counters.delete(id)
     for (const [proxyId, proxy] of proxies) {
       const now = parseCounters(await proxy.metrics(signal))
-      // The counts from before the meter began are of unknown age.
+      // Ignore what a proxy had counted before the meter started, because the age of these requests is unknown.
       const before = this.#counters.has(proxyId)
         ? (this.#counters.get(proxyId) ?? now)
         : new Map<string, number>()
