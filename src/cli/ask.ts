@@ -10,7 +10,8 @@ import { fitToTerminal, unescaped } from './output.js'
  */
 export async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
   if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)
-  // `readline` moves the cursor while the user edits the answer.
+  // Bypass the escaping of control characters in this process's output, because `readline` needs them to move the
+  // cursor. For a secret, discard the echo.
   const output = isSecret
     ? new Writable({ write: (_chunk, _encoding, done) => done() })
     : unescaped(process.stderr)

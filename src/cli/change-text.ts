@@ -1,3 +1,5 @@
+// Formats the changes to a service's spec for `skep deploy`, `skep history` and `skep rollback`. "Shipped" files are
+// small read-only bind mounts of the project, which Skep sends to the nodes inside secrets.
 import { isDeepStrictEqual } from 'node:util'
 import { groupBy } from '../env/group-by.js'
 import { pinnedLabel } from '../model/placement/pins.js'

@@ -1,3 +1,4 @@
+// Lets `skep` run as a plugin of the docker CLI, as in `docker skep status`.
 import { ownValue } from '../env/own.js'
 
 /**

@@ -3,9 +3,12 @@ import type { Loader } from '../env/loader.js'
 import type { NewWorkerPart } from '../worker/agent/part.js'
 import type { PlanImage } from './host/images.js'
 
-/** The parts that a feature adds to `skep`. */
+/**
+ * The parts that a feature adds to the `skep` CLI. A feature is an optional module in `src/features`, such as backups.
+ * Each `Loader` imports its code only when it is needed.
+ */
 export interface CliFeature {
-  /** By name. A name such as `volume restore` adds a subcommand to a command of the core. */
+  /** The feature's commands, by name. A name such as `volume restore` adds a subcommand to a built-in command. */
   readonly commands?: Readonly<Record<string, Loader<CommandUnknownOpts>>>
   /** Lets `skep host upgrade` update an image that the feature runs, such as that of the proxy. */
   readonly upgrade?: Loader<PlanImage>

@@ -1,3 +1,4 @@
+// Options and value parsers that several `skep` commands share.
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseBytes } from '../model/text/units.js'
 
@@ -29,7 +30,7 @@ export function printAs(format: string, result: unknown, text?: string): void {
   else if (text !== undefined) console.log(text)
 }
 
-/** Creates `--format` for a list that Compose has too. */
+/** Creates `--format` for a list command that also exists in Compose, such as `ps`. */
 export function tableFormatOption() {
   return choiceOption('--format <table|json>', "A table, or JSON with Compose's fields").default('table')
 }

@@ -8,9 +8,10 @@ import { systemEnv } from '../env/system.js'
 export const bySignal = new Error('a signal ends this')
 
 /**
- * Prepares a command that runs nodes until it is stopped. The first SIGINT or SIGTERM aborts `stopping`, to start a
- * clean shutdown. A second one exits at once.
- * @returns also `stopped`, which resolves with the reason of `stopping`.
+ * Sets up logging and signal handling for a command that runs nodes in this process until it is stopped, such as `skep
+ * sim`. The first SIGINT or SIGTERM aborts `stopping`, to start a clean shutdown. A second one exits at once.
+ * @returns the nodes' `env`, the controller `stopping`, and the promise `stopped`, which resolves with the abort
+ *   reason.
  */
 export function runInForeground(debug: boolean) {
   const log = pino({ ...logOptions, level: debug ? 'debug' : 'warn' }, process.stderr)

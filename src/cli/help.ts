@@ -13,7 +13,8 @@ export const helpStyle: HelpConfiguration = {
   },
   minWidthToWrap: 20,
   boxWrap(text, width) {
-    // The sources break descriptions for the widest help. Those breaks would leave short rows in a narrower one.
+    // Descriptions in the source code are wrapped for `widestHelp`. On a narrower terminal, join their lines before
+    // wrapping, or each would leave a short row.
     const joined = getHelpWidth() < widestHelp ? text.replace(/(?<=.{81})\n(?=\S)/g, ' ') : text
     const rows = joined.split('\n').flatMap((line) => wrapLine(line, width, ''))
     return rows.join('\n')
@@ -45,7 +46,7 @@ const firstCommands = Object.entries({
 
 /** Formats `skep --help`, which must fit a screen of 80 by 24. */
 export function shortHelp(program: CommandUnknownOpts): string {
-  // A build may lack the command of a feature.
+  // A command gets no row if it belongs to a feature that this build leaves out.
   const buildRows = (name: string) =>
     program.commands
       .filter((command) => command.name() === name)

@@ -13,6 +13,7 @@ import {
   type EngineStream,
 } from './transport.js'
 
+/** The error code for each HTTP status. */
 const codes: Readonly<Record<number, ErrorCode>> = {
   400: 'InvalidArgument',
   401: 'Unauthenticated',

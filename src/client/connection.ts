@@ -10,7 +10,10 @@ import { Readable } from 'node:stream'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { ApiTransport, EngineRequest, EngineResponse, EngineStream } from './transport.js'
 
-/** Loading TLS takes a tenth of the time of `skep ps`, and most daemons need none. */
+/**
+ * Loads `node:https` on demand, because loading it takes a tenth of the run time of `skep ps`, and most connections do
+ * not use TLS.
+ */
 const loadHttps = () => process.getBuiltinModule('node:https')
 
 /** The address and TLS files of a daemon with Docker's API: an engine, or skepd. */
@@ -27,13 +30,13 @@ export interface DaemonEndpoint {
  */
 export const keepOpen = { Connection: 'keep-alive' } as const
 
-/** Behind a firewall that drops packets, the kernel would try for two minutes. */
+/** The connect timeout. Without one, the kernel would retry for two minutes behind a firewall that drops packets. */
 export const connectTimeoutMs = 10_000
 
 /** An idle connection is closed after this time, so that no request reuses one whose host died long ago. */
 const idleMs = 2000
 
-/** Sends requests to a daemon. */
+/** Sends HTTP requests to a daemon over a Unix socket, TCP, TLS or SSH. */
 export class DaemonConnection implements ApiTransport {
   readonly #endpoint: DaemonEndpoint
   readonly #unreachable: (cause: Error) => Error
@@ -43,7 +46,7 @@ export class DaemonConnection implements ApiTransport {
   constructor(endpoint: DaemonEndpoint, unreachable: (cause: Error) => Error) {
     this.#endpoint = endpoint
     this.#unreachable = unreachable
-    // On this machine, each request has its own connection, because that is cheap and survives a daemon's restart.
+    // Do not pool connections to a Unix socket: a new one for each request is cheap, and survives a daemon's restart.
     this.#pool = endpoint.options.socketPath === undefined && getPool(endpoint)
   }
 
@@ -79,7 +82,8 @@ export class DaemonConnection implements ApiTransport {
       }
       const onAbort = () => {
         outgoing.destroy(signal?.reason as Error)
-        // A request that still waits for its connection reports nothing.
+        // Reject here too, because a request that is still waiting for its connection emits no error when it is
+        // destroyed.
         fail(signal?.reason as Error)
       }
       signal?.addEventListener('abort', onAbort, { once: true })
@@ -113,13 +117,15 @@ function getPool({ options: { createConnection }, tls }: DaemonEndpoint): Agent 
   const pool = new (tls === undefined ? Agent : loadHttps().Agent)({ keepAlive: true })
   const keep = pool.keepSocketAlive.bind(pool)
   pool.keepSocketAlive = (connection) => {
-    // An idle SSH session would keep this process alive. The pool destroys it, which the stream reports as an error.
+    // Do not keep an SSH session, because an idle one would keep this process alive. The pool then destroys its stream,
+    // which emits an error that must be ignored.
     if (!(connection instanceof Socket)) {
       connection.on('error', () => undefined)
       return false
     }
     keep(connection)
-    // The agent's own `timeout` crashes Node.js 20 on a connection in memory (e2e/deploy/compose-model).
+    // Set the timeout on the socket, because the agent's `timeout` option crashes Node.js 20 on an in-memory connection
+    // (see e2e/deploy/compose-model).
     connection.setTimeout(idleMs)
     return true
   }

@@ -1,3 +1,5 @@
+// Reads the configuration of the docker CLI, and reads and writes its contexts. In a context's metadata, Skep also
+// records the swarm's ID and its managers, so that `skep` can fail over to another manager.
 import { createHash } from '../env/hash.js'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -6,8 +8,7 @@ import { errorText } from '../model/errors.js'
 import type { KnownManager, KnownSwarm } from './ssh-endpoint.js'
 import { isSameHost } from './ssh.js'
 
-/** Reads the configuration of the docker CLI, and reads and writes its contexts. */
-
+/** Environment variables, such as `process.env`. */
 export type ProcessVariables = Readonly<Record<string, string | undefined>>
 
 /** Directory of the Docker CLI's configuration. */
@@ -61,7 +62,10 @@ export function listCreatedContexts(environment: ProcessVariables): readonly str
   return names.sort()
 }
 
-/** Source: docker/cli cli/context/store. The docker CLI accepts any member in `Metadata`. */
+/**
+ * A context's `meta.json`. The docker CLI accepts any member in `Metadata`.
+ * Source: docker/cli cli/context/store.
+ */
 interface ContextFile {
   readonly Name: string
   readonly Metadata?: {
@@ -74,7 +78,7 @@ interface ContextFile {
 
 export interface ContextHosts {
   readonly url: string
-  /** Its managers include the node at `url`. */
+  /** The swarm that the daemon at `url` is a manager of, if Skep has recorded one. */
   readonly swarm?: KnownSwarm
 }
 

@@ -1,3 +1,6 @@
+// Finds out which daemon the `skep` CLI talks to, from DOCKER_HOST, the Docker contexts and the local sockets. skepd is
+// Skep's daemon. After `skep socket on`, it also listens on Docker's socket path, and the engine's own socket is moved
+// aside.
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -18,8 +21,9 @@ import { pathWithSharedLogin, withoutBrackets } from './ssh.js'
 type TlsFiles = DaemonEndpoint['tls']
 
 /**
- * Finds the daemon from DOCKER_HOST, or else `chooseContext`. The default is this machine's skepd, which may be serving
- * dockerd's socket. It contacts no daemon, so a command never falls back to another swarm because its own is down.
+ * Returns the daemon that DOCKER_HOST names, or else that of the context from `chooseContext`. The default is this
+ * machine's skepd, which may be serving dockerd's socket. This function does not probe any daemon, so a command never
+ * ends up on another swarm just because the intended one is down.
  * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chooseContext`.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
@@ -59,7 +63,10 @@ export function chooseContext(
   return name === 'default' ? undefined : name
 }
 
-/** Whether Docker's context is this machine's engine. An unknown socket is not, because it may be a tunnel to a swarm. */
+/**
+ * Whether Docker's context is this machine's engine. An unfamiliar socket path does not count, because it may be a
+ * tunnel to a swarm.
+ */
 export function usesLocalEngine(environment: ProcessVariables): boolean {
   const name = contextName(environment)
   if (name === 'default') return true
@@ -82,7 +89,8 @@ export function hasSkepd(
 /** Whether a suggested `docker` or `skep` command needs `--host` or `--context` to reach the same daemon as this one. */
 export function needsFlags(environment: ProcessVariables): Readonly<Record<'docker' | 'skep', boolean>> {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named } = environment
-  // A variable may be set for this command alone. That matters if the machine knows other swarms.
+  // The user may have set the variable for this one command only. The suggested command would then run without it, and
+  // could reach another swarm if this machine knows one.
   if (host || named) {
     const mayMiss =
       !host ||
@@ -119,7 +127,7 @@ export function chooseSocket(environment: ProcessVariables): string | undefined 
   return /^unix:\/\/(.*)/.exec(findEndpoint({ ...environment, DOCKER_CONTEXT }).url)?.[1]
 }
 
-/** All clients of a command share these, so that they agree on the manager. */
+/** Caches SSH endpoints, so that after a failover all clients in this process use the same manager. */
 const sshEndpoints = new Map<string, SshEndpoint>()
 
 function parseEndpoint(url: string, tls: TlsFiles, swarm?: KnownSwarm): DaemonEndpoint {

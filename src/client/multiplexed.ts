@@ -1,3 +1,4 @@
+// Parsers for the streamed responses of Docker's API: multiplexed stdout and stderr, and line-delimited output.
 import type { EngineStream } from './transport.js'
 
 /** One frame of Docker's multiplexed stream format, which attach and logs use. */

@@ -1,11 +1,10 @@
+// Schemas for the parts of a container engine's responses that Skep reads, with Docker's field names. A `Shape` is a
+// schema with its validator. Many fields allow null, because Go encodes an empty list or map as null.
 import Type, { type TSchema } from 'typebox'
 import type { PullEvent } from '../model/images/pull-progress.js'
 import { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 import { readResponse } from './transport.js'
-
-// Schemas for the parts of an engine's responses that Skep reads, in Docker's spelling. Go writes null for an empty
-// list or map.
 
 const orNull = <S extends TSchema>(schema: S) => Type.Optional(Type.Union([schema, Type.Null()]))
 const text = Type.Optional(Type.String())

@@ -1,3 +1,5 @@
+// Reaches a daemon at an `ssh://` URL. Requests go through a Unix socket that `ssh` forwards, or else through `docker
+// system dial-stdio`. If the Docker context records the swarm's other managers, it fails over to one of them.
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -7,7 +9,7 @@ import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './conne
 import { forwardedPath, forwardSocket, isSameHost, logIn, sshFailure, startSession } from './ssh.js'
 import { unexpectedResponse } from './transport.js'
 
-/** A manager that a context knows. */
+/** A manager that Skep has recorded in a Docker context. */
 export interface KnownManager {
   readonly nodeId: string
   /** Starts with `ssh://`. */
@@ -23,15 +25,20 @@ export interface KnownSwarm {
 /** How requests reach a daemon. */
 interface Route {
   readonly url: string
-  /** The local end of the forwarded socket. If sshd forbids that, each request needs a session, as with `docker`. */
+  /**
+   * The local end of the forwarded socket. Absent if sshd forbids forwarding. Each request then needs its own SSH
+   * session, as with the docker CLI.
+   */
   readonly socket?: string
-  /** Absent if the daemon does not respond. */
+  /** The daemon's identity in the swarm. Absent if the daemon does not respond. */
   readonly node?: NodeInfo | undefined
 }
 
 /** Limits concurrent SSH sessions, because sshd allows only a few per login. Further requests wait. */
 const sessionsAtOnce = 5
-/** A response that lasts longer counts as a stream, and no longer makes other requests wait. */
+/**
+ * A session whose response takes longer than this counts as a stream, and no longer counts against `sessionsAtOnce`.
+ */
 const longestResponseMs = 1000
 
 /** The part of `GET /info` that says which node a daemon is. */
@@ -73,10 +80,13 @@ export class SshEndpoint implements DaemonEndpoint {
   readonly #others: readonly KnownManager[]
   readonly #sessions = new Set<Promise<unknown>>()
   #route: Route
-  /** Absent if the next request must choose again. */
+  /** The pending or finished result of `#choose`. Cleared after a failure, so that the next request chooses again. */
   #choice: Promise<Route> | undefined
 
-  /** @param swarm if given, a manager of another swarm gets no request. */
+  /**
+   * @param swarm if given, requests are never sent to a manager of a different swarm.
+   * @param substitutes the managers to try if the daemon at `url` does not respond.
+   */
   constructor(url: string, swarm?: KnownSwarm, substitutes = swarm?.managers ?? []) {
     this.#ownUrl = url
     this.#route = { url }
@@ -93,7 +103,7 @@ export class SshEndpoint implements DaemonEndpoint {
     return this.#route.url
   }
 
-  /** A local socket that led to that daemon at the last request, if any. */
+  /** The local socket that was forwarded to that daemon at the last request, if any. */
   get socket(): string | undefined {
     return this.#route.socket
   }
@@ -117,7 +127,7 @@ export class SshEndpoint implements DaemonEndpoint {
     const checkResponse = () => {
       const hasResponse =
         connection instanceof Socket ? connection.bytesRead > responseBytes : connection.readableDidRead
-      // The host or its daemon may have died.
+      // If the connection ends without a response, the host or its daemon may have died, so choose a route again.
       if (!hasResponse) forget()
     }
     if (connection instanceof Socket) connection.on('free', () => (responseBytes = connection.bytesRead))
@@ -144,7 +154,8 @@ export class SshEndpoint implements DaemonEndpoint {
     const own = await findRoute(this.#ownUrl)
     if (own !== undefined && swarm === undefined) return own
     if (own?.node !== undefined && swarm !== undefined) {
-      // Only a manager can change a swarm. Another daemon gives the better error, or is about to restore this swarm.
+      // Refuse only a manager of a different swarm. A daemon that is not a manager cannot change any swarm. It gives a
+      // clearer error itself, or the user is about to restore this swarm on it.
       if (!own.node.ControlAvailable || manages(own.node, swarm)) return own
       throw new Error(
         `it is not a known manager of the context's swarm ${swarm.id}. Check where ssh leads. If the host is right, use it with --host, or remove the context and add the host again`,
@@ -175,7 +186,8 @@ async function findRoute(url: string): Promise<Route | undefined> {
       () => undefined,
     )
   const socket = await forwardedPath(url)
-  // The login of an earlier command may still forward it. If it leads to no manager, the host may have a better one now.
+  // An earlier command's SSH login may still be forwarding this socket. Reuse it only if it leads to a manager, because
+  // otherwise the host's docker CLI may point to a different socket by now.
   const known = socket === undefined ? undefined : await askNode({ socketPath: socket })
   if (socket !== undefined && known?.ControlAvailable) return { url, socket, node: known }
   // Without a path in the URL, the host's docker CLI chooses the socket.
@@ -212,18 +224,19 @@ function givenSocket(url: string): string | undefined {
 function dial(url: string) {
   const given = givenSocket(url)
   const session = startSession(url, ['docker', ...(given ? [`--host=${given}`] : []), 'system', 'dial-stdio'])
-  // Copy stderr instead of inheriting it. A shared login to a dead host would keep ours open after this command ends.
+  // Copy stderr instead of inheriting it. A shared login to a dead host would keep this process's stderr open after
+  // this command ends.
   session.stderr.on('data', (chunk: Buffer) => process.stderr.write(chunk.toString().replaceAll('\r', '')))
   const stream = Duplex.from({ readable: session.stdout, writable: session.stdin })
   session.once('error', (error) => stream.destroy(error))
   stream.once('close', () => {
-    // sshd counts a session until it has ended there, so give it time.
+    // Give the session time to end on its own, because sshd counts it against its limit until it has ended on the host.
     setTimeout(() => {
       session.kill()
       session.stderr.destroy()
     }, longestResponseMs).unref()
   })
-  // A pool calls these methods of a socket.
+  // An HTTP agent expects these methods of `net.Socket`, so add stubs.
   const ignore = () => stream
   Object.assign(stream, { setKeepAlive: ignore, setTimeout: ignore, ref: ignore, unref: ignore })
   return { session, stream }

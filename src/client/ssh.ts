@@ -1,3 +1,6 @@
+// Runs the user's `ssh`. All commands share one login to a destination (a `ControlMaster`), because a login is slow,
+// may ask for a password, and counts against `ufw limit ssh`. By default, sshd allows ten sessions per login, but any
+// number of connections to a forwarded socket.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createHash } from '../env/hash.js'
 import { once } from 'node:events'
@@ -5,12 +8,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connectTimeoutMs } from './connection.js'
 import { userDirectory } from './user-directory.js'
-
-/**
- * Runs the user's `ssh`. All commands share one login to a destination (a `ControlMaster`), because a login is slow, may
- * ask for a password, and counts against `ufw limit ssh`. By default, sshd allows ten sessions per login, but any number
- * of connections to a forwarded socket.
- */
 
 /** How long an idle login stays open for the next command. It equals the window in which `ufw limit` counts logins. */
 const keepLoginSeconds = 30
@@ -43,16 +40,23 @@ export async function logOut(url: string): Promise<void> {
   await runSsh(['-O', 'stop', ...sshArguments(url)])
 }
 
-/** Returns the local path for the socket of the daemon at a URL, or undefined if this machine has no shared logins. */
+/**
+ * Returns the local path to which the remote daemon's socket is forwarded. Returns undefined on Windows, where `ssh`
+ * cannot share logins.
+ */
 export async function forwardedPath(url: string): Promise<string | undefined> {
   const login = loginDirectory(url)
   if (login === undefined) return undefined
-  // The name depends on the settings, because an alias may now lead to another host than an older login does.
+  // Include ssh's resolved settings in the name. The user may have pointed a host alias at another host while a login
+  // to the old host is still open.
   const { output: settings } = await runSsh(['-G', ...sshArguments(url)])
   return join(login, `${shortHash(settings + url)}.sock`)
 }
 
-/** Asks the open login to forward a socket until it ends. If sshd forbids that, only the first connection fails. */
+/**
+ * Asks the open login to forward a remote socket to `path` until the login ends. If sshd forbids forwarding, this still
+ * succeeds, and the error shows only when a client connects to `path`.
+ */
 export async function forwardSocket(url: string, path: string, remotePath: string): Promise<void> {
   await runSsh(['-O', 'forward', '-L', `${path}:${remotePath}`, ...sshArguments(url)])
 }

@@ -5,7 +5,10 @@ import { tryParseJson } from '../model/text/json.js'
 import type { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 
-/** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */
+/**
+ * Carries requests to a daemon. The `HostEngine` implementation adds the API version itself, so its callers pass paths
+ * such as `/info`.
+ */
 export interface ApiTransport {
   /**
    * Makes a call, and buffers the whole response.

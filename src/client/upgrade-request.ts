@@ -1,12 +1,10 @@
+// Serializes HTTP upgrade requests, such as that of `docker attach`, so that a proxy can pass them on as bytes. Some
+// clients include a body, such as the options of an attach. Node.js 26 parses that body. Node.js 24 and older leave it
+// in `head` and on the socket.
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { readAll } from './connection.js'
-
-/**
- * Serializes HTTP upgrade requests, so that they can be passed on as bytes. Some clients include a body, such as the
- * options of an attach. Node.js 26 parses that body. Node.js 24 and older leave it in `head` and on the socket.
- */
 
 /** Size limit for the body of an upgrade request, which only holds a few options. */
 const maxBodyBytes = 1024 * 1024
@@ -33,6 +31,7 @@ export async function bodyOfUpgrade(
   return { body: Buffer.concat([parsed, rest.subarray(0, missing)]), rest: rest.subarray(missing) }
 }
 
+/** The headers with which a client asks for a protocol upgrade. */
 const offers = ['upgrade', 'connection', 'http2-settings']
 
 /** Serializes the request without its upgrade headers, so that the same server can handle it as a plain request. */

@@ -4,15 +4,18 @@ import { join } from 'node:path'
 
 /** Undefined on Windows. */
 const uid = process.getuid?.()
-/** The path of an SSH control socket below it must fit into 104 bytes, and `ssh` must find no syntax in it. */
+/**
+ * Matches a home directory that can hold an SSH control socket. The socket's path must fit into 104 bytes, and must not
+ * contain characters that are special to `ssh`, such as `%` or a space.
+ */
 const usableHome = /^[\w./-]{1,26}$/
-/** Not in `TMPDIR`, because that of macOS is too long for a socket's path. */
+/** The fallback directory. It ignores `TMPDIR`, which on macOS is too long for a socket's path. */
 let temporaryDirectory = `/tmp/skep-ssh-${uid}`
 
 /**
  * Returns the directory for the sockets, scripts and settings that `skep` gives to other processes. It is in `~/.ssh`,
- * where anyone who can write already runs code as this user. `/tmp` is the second choice, because containers often
- * mount it.
+ * which adds no risk: anyone who can write there can already run code as this user. `/tmp` is only the fallback,
+ * because containers often mount it and could tamper with the files.
  */
 export function userDirectory(): string {
   if (uid === undefined) return tmpdir()
@@ -36,8 +39,8 @@ function directoryInHome(): string | undefined {
 }
 
 /**
- * Returns `path` as a directory that only this user can enter. If somebody else has prepared it, returns a new
- * directory.
+ * Returns `path` as a directory that only this user can enter. If `path` belongs to another user or is open to others,
+ * creates a directory with a random suffix instead.
  */
 export function privateDirectory(path: string): string {
   if (lstatSync(path, { throwIfNoEntry: false }) === undefined)

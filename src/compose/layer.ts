@@ -20,6 +20,7 @@ export function rewriteLayer(layer: Layer, change: Rewrite): Layer {
   return { ...layer, tree: mapValues(layer.tree, (value, key) => visit(value, [key])) }
 }
 
+/** Rewrites each non-null value with the rule that matches its path, if there is one. */
 export function applyRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
   return rewriteLayer(layer, (value, path) =>
     value === null ? null : (rules.at(path)?.(value, path) ?? value),

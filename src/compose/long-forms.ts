@@ -1,3 +1,5 @@
+// Converts the short syntax of each Compose key to its long form, such as `"8080:80"` to a mapping with `published` and
+// `target`, and gives each scalar its type. Later code, such as the merging of files, then sees only one form.
 import { mapValues } from '../env/own.js'
 import { parsePort } from './ports.js'
 import { toBoolean, toBytes, toDuration, toFileMode, toInteger, toNumber, toText } from './scalars.js'
@@ -14,8 +16,6 @@ import {
   type Value,
 } from './tree.js'
 import { parseVolume } from './volumes.js'
-
-/** These rules convert the short syntax of each Compose key to its long form, so that files can be merged. */
 
 function toList(value: Value): Value {
   return isList(value) ? value : [value]
@@ -93,6 +93,7 @@ function toResource(value: Value): Value {
   return { ...value, ...value['external'], external: true }
 }
 
+/** Assigns one rule to several paths: `prefix` followed by each of the space-separated `keys`. */
 function group(rule: Rewrite, prefix: string, keys: string): Readonly<Record<string, Rewrite>> {
   return Object.fromEntries(keys.split(' ').map((key) => [`${prefix}${key}`, rule]))
 }
@@ -102,6 +103,7 @@ const service = 'services.*.'
 const deploy = `${service}deploy.`
 const resources = `${deploy}resources.*.`
 
+/** The conversion for each path in a Compose file. */
 export const longForms = new PathRules<Rewrite>({
   ...group(toResource, '', 'networks.* volumes.* secrets.* configs.*'),
   ...group(toLabels, '', 'networks.*.labels volumes.*.labels secrets.*.labels configs.*.labels'),
@@ -174,7 +176,7 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toDuration, `${service}healthcheck.`, 'interval timeout start_period start_interval'),
 })
 
-/** Compose completes a file that `extends` names before it merges or checks its services. */
+/** Defaults for a file that `extends` names. Compose applies them before it merges or checks that file's services. */
 export const extendedDefaults = new PathRules<Rewrite>({
   [`${service}depends_on.*`]: (value) => ({ ...started, ...asMapping(value) }),
 })

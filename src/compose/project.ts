@@ -5,7 +5,7 @@ import type { Positions } from './positions.js'
 /** The names of a project's main file, in Compose's order of preference. */
 export const standardNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 
-/** A model, and where it comes from. */
+/** A loaded Compose project: the resolved model, and the directory, files and variables that it came from. */
 export interface Project {
   readonly model: ComposeModel
   /** The base directory for relative paths. */
@@ -24,7 +24,7 @@ export interface Project {
 
 /** The files and profiles that a command has chosen. See `StackSource`. Here, the paths are absolute. */
 export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' | 'envFiles' | 'profiles'> {
-  /** The words in the Compose files, which include the names of all variables that they use. */
+  /** All words that occur in the Compose files. A variable whose name is not among them is not used by those files. */
   readonly words: ReadonlySet<string>
 }
 

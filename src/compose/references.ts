@@ -1,3 +1,4 @@
+// Checks and resolves the references from a Compose service to other services, networks, volumes, configs and secrets.
 import { ownValue } from '../env/own.js'
 import { siteSecrets } from '../model/services/sites.js'
 import { findCycle } from '../model/stacks/dependencies.js'
@@ -47,7 +48,10 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
   }
 }
 
-/** Returns the keys of the secrets that sites name for the proxy. No container needs to mount them. */
+/**
+ * Returns the Compose keys of the secrets that the services' site labels refer to. A site is a route of Skep's built-in
+ * reverse proxy. The proxy reads these secrets, so they are in use although no container mounts them.
+ */
 export function listSecretsInLabels(model: ComposeModel): readonly string[] {
   const names = Object.values(model.services)
     .flatMap(({ deploy }) => siteSecrets(withFullSecretNames(deploy?.labels, model)))

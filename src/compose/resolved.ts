@@ -1,3 +1,5 @@
+// Reads a Compose project that a client has sent to the API. The client has already resolved it with `docker compose
+// config`, because a manager can read neither the user's files nor the user's variables.
 import { completeModel } from './complete.js'
 import { rewriteLayer, applyRules, type Layer } from './layer.js'
 import { longForms } from './long-forms.js'
@@ -17,7 +19,7 @@ import {
   type Value,
 } from './tree.js'
 
-/** Far more levels than the schema has. It keeps the recursion over extensions short. */
+/** Far more levels than the schema has. It bounds the recursion into `x-` extensions, which may nest freely. */
 const maxDepth = 64
 
 /**
@@ -48,7 +50,9 @@ export function readResolved(json: Value, stack: string): Project {
   return { model, directory: '/', positions, environment: {}, warnings, inactive: {} }
 }
 
-/** Compose prints each dollar sign twice, also in keys, so that its output is a Compose file again. */
+/**
+ * Turns `$$` back into `$`. Compose doubles each dollar sign, also in keys, so that its output is a valid Compose file.
+ */
 const unescaped: Rewrite = (value, path) => {
   if (path.length > maxDepth) throw new ComposeError('is nested too deeply', path.slice(0, 3))
   const plain = (text: string) => text.replaceAll('$$', '$')
@@ -62,13 +66,14 @@ const unescaped: Rewrite = (value, path) => {
 
 /** Undoes the changes that Compose makes when it prints a model. */
 const asWritten = new PathRules<Rewrite>({
-  // It leaves out zeros.
+  // Compose leaves out limits that are zero.
   'services.*.ulimits.*': ofMappings((limit) => ({ soft: 0, hard: 0, ...limit })),
-  // It prints keys that its own schema refuses.
+  // Compose prints these keys capitalized, which its own schema refuses.
   'services.*.blkio_config.*.*': ofMappings((device) =>
     Object.fromEntries(Object.entries(device).map(([key, value]) => [key.toLowerCase(), value])),
   ),
-  // It fills in the default. Another spelling of the same path would replace the tasks.
+  // Compose fills in the default target. Remove it, because another spelling of the same path would change the spec and
+  // restart the tasks.
   'services.*.secrets.*': ofMappings((secret) =>
     secret['target'] === `/run/secrets/${asText(secret['source'])}` ? without(secret, ['target']) : secret,
   ),
@@ -100,7 +105,7 @@ const withoutMachine = new PathRules<Rewrite>({
         'a manager builds nothing: push the image to a registry, and name it under `image`',
         [...path, 'build'],
       )
-    // Compose still names the files whose labels it has read.
+    // Compose keeps `label_file` in its output even after it has copied the file's entries to `labels`.
     return service['labels'] === undefined ? service : without(service, ['label_file'])
   },
   'services.*.volumes.*': ofMappings((mount) => {
@@ -114,8 +119,8 @@ const withoutMachine = new PathRules<Rewrite>({
 })
 
 /**
- * Returns rules that drop the names that Compose has derived from its project, so that they follow the stack. Otherwise
- * two stacks from one directory would share their volumes.
+ * Returns rules that drop the names that Compose has derived from its project, such as `shop_data`, so that the
+ * resources are named after the stack instead. Otherwise two stacks from one directory would share their volumes.
  * @param warnings gets a line for each renamed volume, because the user may have written the old name on purpose.
  */
 function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules<Rewrite> {
@@ -137,6 +142,7 @@ function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules
   })
 }
 
+/** @throws {ComposeError} if a config or secret needs a file or a variable of the user's machine. */
 function checkSources(model: ComposeModel): void {
   for (const kind of ['configs', 'secrets'] as const) {
     for (const [key, { external, content, file, environment }] of Object.entries(model[kind])) {

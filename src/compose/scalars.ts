@@ -1,11 +1,8 @@
+// Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
+// field expects.
 import { formatDuration, parseDuration, second } from '../model/text/duration.js'
 import { parseBytes } from '../model/text/units.js'
 import { asText, type Value } from './tree.js'
-
-/**
- * Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
- * field expects.
- */
 
 /** @throws {Error} for a string that is not a boolean. */
 export function toBoolean(value: Value): Value {

@@ -1,3 +1,4 @@
+// Validates Compose files against the official JSON schema, and turns its errors into messages with a file and line.
 import { Check, Errors } from 'typebox/schema'
 import schema from './compose-spec.json' with { type: 'json' }
 import { isMapping, type Mapping } from './tree.js'

@@ -1,3 +1,4 @@
+// Types and helpers for the content of a Compose file as an untyped tree, before it becomes a `ComposeModel`.
 import { ownValue } from '../env/own.js'
 
 /** The content of a YAML file, after aliases and merge keys are resolved. */

@@ -1,3 +1,5 @@
+// Asks the swarm for the facts that `compose/files` needs to decide on which node each bind mount lives. That directory
+// does no I/O of its own.
 import { call } from '../routes/call.js'
 import type { BindFacts, DeployedService } from '../compose/files/facts.js'
 import { projectPathsLabel, mountLocation } from '../model/volumes/service-data.js'
@@ -9,14 +11,17 @@ import { listPossibleNodePaths } from '../compose/files/project-paths.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { parseStoredConstraints, nodeMatches } from '../model/placement/constraint.js'
 
-/** The files of the user's machine. */
+/** Read access to the files of the user's machine. */
 export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
   readonly readFile: ReadFile
-  /** See `fileIdentity`. */
+  /**
+   * Returns a value that identifies the file itself, not its path, so that a manager can tell whether it sees the same
+   * file. See `fileIdentity`.
+   */
   readonly identityOf: (path: string) => Promise<string | undefined>
 }
 
-/** The services that matter to a deployment. */
+/** The stack's own services, and the services of other stacks that have data in the same volumes or paths. */
 export type KnownServices = Pick<BindFacts, 'deployed' | 'others'>
 
 /** A longer list of volumes and paths may not fit into a URL. */
@@ -89,7 +94,10 @@ async function existingServices(
   }))
 }
 
-/** Returns what a deployment needs to handle bind mounts. */
+/**
+ * Builds the `BindFacts` of a deployment from the user's files and the swarm's API.
+ * @param leaveData the mounts whose data the user gives up (`--leave-data`).
+ */
 export function collectBindFacts(
   api: DockerClient,
   files: UserFiles,
@@ -112,7 +120,10 @@ export function collectBindFacts(
   }
 }
 
-/** Returns stand-ins for a deployer, who may not inspect the nodes' files. With them, earlier placements stay as they are. */
+/**
+ * Returns stubs for a user with the `deploy` role, who may not inspect the nodes' files. The stubs report no node's
+ * paths, so bind mounts stay on the nodes that earlier deployments chose.
+ */
 export function withoutNodePaths(
   api: DockerClient,
   nodeId: string,

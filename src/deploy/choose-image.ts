@@ -1,3 +1,5 @@
+// Decides which image a service runs, given the results of `lookUpImage`. Normally the tag is pinned to the registry's
+// digest (`nginx:1@sha256:...`). A "local" image is one that the nodes get from the manager instead of a registry.
 import { isSameTag, parseImageReference } from '../model/images/image-reference.js'
 import { imageSourceLabel, usesLocalImage } from '../model/images/local-images.js'
 import type { RegistryFailure } from '../model/images/registry-failure.js'
@@ -10,11 +12,11 @@ export interface ImageFacts {
   readonly registry: RegistryResponse
   /** The image with this tag on the manager's engine. */
   readonly local: { readonly Id: string; readonly RepoDigests?: readonly string[] | null } | undefined
-  /** A service that is pinned to this image. Only set if the registry has failed. */
+  /** A deployed service that is pinned to a digest of this image. Only set if the registry lookup has failed. */
   readonly running?: ServiceSpec | undefined
   /** Whether the user has a login for the registry. */
   readonly hasLogin?: boolean
-  /** True if only the user's login gets the image, and the deployment does not send that login. */
+  /** True if pulling the image needs the user's login, and the deployment does not send that login to the nodes. */
   readonly needsLogin?: boolean
   /** True if the manager's engine is the only one in the swarm. */
   readonly isOnlyEngine?: boolean
@@ -56,7 +58,10 @@ export function chooseImage(
 
 type FactsAfterFailure = ImageFacts & { readonly registry: RegistryFailure }
 
-/** Falls back to the manager's engine, then to the service's current image, then to that of another service. */
+/**
+ * Chooses an image after the registry lookup has failed. Tries the image on the manager's engine, then the service's
+ * current image, then the image of another service.
+ */
 function chooseWithoutRegistry(
   spec: ServiceSpec,
   deployed: ServiceSpec | undefined,
@@ -81,7 +86,8 @@ function chooseWithoutRegistry(
 
   if (former !== undefined) {
     const kept = asDeployed(spec, former, cause)
-    // An outage ends by itself. After a login has expired, no deployment gets a newer image until somebody acts.
+    // An expired login gets a more prominent warning than an outage, because it blocks newer images until the user
+    // acts.
     const hasLostAccess = registry.kind === 'denied' && getImage(former).includes('@') && !wasLocal
     if (!hasLostAccess) return kept
     return { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, ${wording.logIn()}` }
@@ -133,6 +139,7 @@ export function keepImage(
   return { spec: withDeployedImage(spec, writer), withheld }
 }
 
+/** Keeps the service's deployed image, with a warning that starts with `cause`. */
 function asDeployed(spec: ServiceSpec, deployed: ServiceSpec | undefined, cause: string): ImageChoice {
   const platforms = keptPlatforms(spec, deployed).length === 0 ? '' : ' and the platforms'
   return {
@@ -164,7 +171,10 @@ function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): re
   return deployed?.TaskTemplate?.Placement?.Platforms ?? []
 }
 
-/** Returns the spec with the image that an engine has for its tag, if that has a digest. */
+/**
+ * Pins the spec to the digest that a node's engine has for its tag. Returns undefined if the engine has none.
+ * @param RepoDigests from the engine's image inspect response.
+ */
 export function withEnginesImage(
   spec: ServiceSpec,
   RepoDigests: readonly string[],

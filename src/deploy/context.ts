@@ -1,3 +1,5 @@
+// The inputs of the steps in `prepare.ts`, which turn a Compose project into the specs to deploy. The steps run in the
+// CLI for `skep deploy`, and on a manager for a project that is sent to the API.
 import { relative } from 'node:path'
 import { readNodeInfo } from '../client/ssh-endpoint.js'
 import type { ServiceSpec } from '../model/spec/index.js'
@@ -11,7 +13,7 @@ import { fetchKnownServices, type KnownServices, type UserFiles } from './bind-f
 import type { ImageUser, ManagerImages } from './manager-images.js'
 import type { Wording } from './wording.js'
 
-/** The inputs with which `skep deploy` or a manager prepares a project. */
+/** The inputs that the caller of `prepareStack` provides. */
 export interface Preparation extends ImageUser {
   /** Calls a manager with the user's rights. */
   readonly api: DockerClient
@@ -22,17 +24,23 @@ export interface Preparation extends ImageUser {
     readonly prune: boolean
     readonly pull: boolean
     readonly withRegistryAuth: boolean
-    /** Lets the containers start before their built images are stored. The caller must then wait for that. */
+    /**
+     * If true, the steps do not copy built images to the swarm's image store, so that containers can start sooner. The
+     * caller must then store the images in `StackDraft.unstored`.
+     */
     readonly storesLater?: boolean
+    /** The mounts whose data the user gives up (`--leave-data`). */
     readonly leaveData?: readonly string[] | undefined
     /** The keys of the services to deploy. Default: all of the model. */
     readonly selected?: readonly string[]
     /** The keys of the services that get new containers even without a change. */
     readonly recreated?: readonly string[]
   }
-  /** A deployer may use neither the files nor the engine of a manager. */
+  /**
+   * True if the user has the `deploy` role. Such a "deployer" may use neither the files nor the engine of a manager.
+   */
   readonly isDeployer: boolean
-  /** The images of the manager's engine, or of the one that a deployer has instead. */
+  /** The images of the manager's engine. For a deployer, the images of the deployer's own engine. */
   readonly images: Pick<ManagerImages, 'find' | 'pull' | 'store' | 'upload'>
   readonly files: UserFiles
   /** Absent if the project builds nothing. */
@@ -56,6 +64,7 @@ export interface DeployContext extends Preparation {
   readonly written: Omit<Stack, 'unused'>
   /** The manager that receives the deployment. */
   readonly managerId: string
+  /** True if the swarm has only one node. */
   readonly isOneHost: boolean
   readonly known: KnownServices
   /** The current specs of the stack's services. */
@@ -84,7 +93,10 @@ export async function readContext(preparation: Preparation): Promise<DeployConte
   }
 }
 
-/** Reads the ports of the services that the user can see, if the project must choose from a range. */
+/**
+ * Finds out which service publishes each port. Only needed if the project publishes a range, such as `8000-8010:80`,
+ * from which Skep must pick a free port.
+ */
 async function portOwners({ api, project }: Preparation): Promise<PortOwners> {
   const ports = Object.values(project.model.services).flatMap((service) => service.ports ?? [])
   const owners = new Map<string, string>()

@@ -1,3 +1,5 @@
+// A draft is the stack while the steps in `prepare.ts` work on it. Each step reads the draft and returns an edit.
+// `buildStack` turns a draft into the request body for the swarm.
 import { readValidLabel } from '../model/labels/index.js'
 import { withDeclared } from '../model/volumes/mount-kinds.js'
 import { findMountAt, mountName, type DataNode } from '../model/volumes/service-data.js'
@@ -12,15 +14,18 @@ import type { ServiceNote } from '../compose/service-note.js'
 import type { DeployContext } from './context.js'
 import type { BuiltImage } from './manager-images.js'
 
-/** The results of preparing a stack. */
+/** The information that the steps collect besides the specs, mostly to show it to the user. */
 export interface Remarks {
-  /** Explanations of mounts and placement, each as `SERVICE: text`. The plan shows those that are new. */
+  /** Explanations of mounts and placement, each as `SERVICE: text`. The deployment plan shows only the new ones. */
   readonly notes?: readonly ServiceNote[]
   /** Risks, which every plan shows while they last. */
   readonly warnings?: readonly string[]
-  /** The path that each secret with files of the project carries, by the secret's name. */
+  /**
+   * Small read-only bind mounts are sent ("shipped") to the nodes inside secrets. This maps the name of each such
+   * secret to the mount's source path.
+   */
   readonly shipped?: ReadonlyMap<string, string>
-  /** The mounts whose data the services may stop using. */
+  /** The mounts that may be removed or changed although they hold data. The swarm refuses that for all other mounts. */
   readonly leaveData?: readonly string[] | undefined
 }
 
@@ -30,6 +35,7 @@ export interface StackDraft extends Required<Remarks> {
   readonly secrets: readonly SecretSpec[]
   readonly configs: readonly ConfigSpec[]
   readonly leaveData: readonly string[]
+  /** For some mounts, the node that has or must get their data. The scheduler runs the service on that node. */
   readonly dataNodes: readonly DataNode[]
   /** With the option `storesLater`, the images that the swarm has yet to store. */
   readonly unstored: readonly BuiltImage[]
@@ -99,8 +105,8 @@ export function buildStack(
 }
 
 /**
- * Removes the paths without a mount from `skep.data`. The swarm would refuse them, but the draft may only lack an
- * image's `VOLUME` so far.
+ * Removes the paths at which nothing is mounted from the label `skep.data`, which lists the mounts that hold data. The
+ * swarm would refuse such a path in a dry run, although a later step may still add its mount for an image's `VOLUME`.
  */
 function withoutUnmountedData(spec: ServiceSpec): ServiceSpec {
   const { 'skep.data': _all, ...Labels } = spec.Labels ?? {}
@@ -119,7 +125,8 @@ function withoutUnmountedData(spec: ServiceSpec): ServiceSpec {
  */
 export function dryRun(draft: StackDraft, context: DeployContext): Promise<DeployPlan> {
   const { api, known, options, project } = context
-  // A draft may still lack the volumes of its images. So only the final plan can tell whether data is dropped.
+  // A draft may still lack the volumes of its images. So allow this plan to drop any data mount: only the final plan
+  // can tell whether data is really dropped.
   const dataMounts = known.deployed.flatMap(({ spec, data }) =>
     data.map(({ target }) => mountName(spec, target)),
   )

@@ -1,3 +1,4 @@
+// Compares the volumes that a Compose file declares with volumes of the same name that already exist on the nodes.
 import { isDeepStrictEqual } from 'node:util'
 import { call, checkShape, type Api } from '../routes/call.js'
 import { getMounts } from '../compose/files/binds.js'
@@ -13,7 +14,10 @@ import { unlessEngineFails } from './look-up-image.js'
 type Declaration = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
-/** A volume as it exists on one node. Only administrators see its options, and all its labels only on their manager. */
+/**
+ * A volume as it exists on one node. `options` is known only to administrators. `labels` is complete only for a volume
+ * on the manager that the client is connected to.
+ */
 export interface VolumeCopy {
   readonly driver: string
   /** True if the volume is known to be a plain directory: it uses the `local` driver without mount options. */
@@ -90,7 +94,7 @@ function hasSameSettings(
   if (driverName(copy.driver) !== declared.Driver) return false
   if (copy.isPlain && Object.keys(declared.Options).length === 0) return true
   if (copy.options === undefined) return copy.isPlain && !isPlainVolume(declared) ? false : undefined
-  // Each task expands templates in its own way.
+  // An option with a template has a different value for each task, so it cannot be compared.
   if (Object.values(declared.Options).some((value) => value.includes('{{'))) return undefined
   // Podman adds options of its own, with upper-case names. Leave those out of the comparison.
   const options = Object.entries(copy.options).filter(
@@ -114,7 +118,10 @@ function listDeclarations(services: readonly ServiceSpec[], name: string): reado
   return declarations
 }
 
-/** Lists the copies of these volumes on all nodes. The manager's own engine adds the details of its copies. */
+/**
+ * Lists the copies of these volumes on all nodes. For copies on the manager, it reads the options and labels from the
+ * manager's engine.
+ */
 async function findCopies(api: Api, managerId: string, names: readonly string[]) {
   const { volumes } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true, names } })
   const response = await unlessEngineFails(api.json('GET', `/volumes?${filtersQuery({ name: names })}`))

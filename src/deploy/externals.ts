@@ -6,7 +6,9 @@ import { nodeNetworks } from '../compose/stack/service.js'
 import { tolerating } from '../client/client.js'
 import type { Project } from '../compose/project.js'
 
-/** The fields that the checks read. The engine writes some of these responses, so the shape demands no others. */
+/**
+ * The fields that the checks read. No others are required, because some responses come from the engine, not from Skep.
+ */
 const objectShape = new Shape(
   Type.Object({ Scope: Type.Optional(Type.String()), ClusterVolume: Type.Optional(Type.Unknown()) }),
 )
@@ -50,7 +52,8 @@ const checks = {
 
 /**
  * Checks that the networks, volumes, secrets and configs marked `external` exist and are usable.
- * @param isHidden whether the user may not see an object. It is not checked, so that the swarm's error names the grant.
+ * @param isHidden whether the user may not see an object. Such an object is not checked here, because the swarm's own
+ *   error tells the user which permission is missing.
  * @throws {ComposeError} for the first one that fails the check.
  */
 export async function checkExternals(

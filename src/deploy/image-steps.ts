@@ -1,4 +1,6 @@
-// The steps of a deployment that give each service an image that its nodes can get and run.
+// The steps of a deployment that give each service an image that its nodes can get and run. `prepare.ts` sets their
+// order. A "local" image is one that the nodes get from the manager instead of a registry, usually because the
+// deployment has built it.
 import { isDeepStrictEqual } from 'node:util'
 import { isSameTag } from '../model/images/image-reference.js'
 import { imageSourceLabel, getLocalDigest, usesLocalImage } from '../model/images/local-images.js'
@@ -24,7 +26,7 @@ export const validateBeforeBuilds: DeployStep = async (draft, context) => {
   if (context.builder !== undefined) await dryRun(draft, context)
 }
 
-/** Skips each build whose image can be pulled instead. Labels the services whose image is local, not from a registry. */
+/** Decides which images to build and which to pull instead. Labels each service whose image is local. */
 export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   const { builder, known } = context
   const localServices = known.deployed.filter(({ spec }) => usesLocalImage(spec.Labels))
@@ -163,7 +165,10 @@ function listImagesToUpload(services: readonly ServiceSpec[]): ReadonlySet<strin
   return new Set(services.filter(needsUpload).map(getImage))
 }
 
-/** For a dry run, describes an image that is not uploaded yet as an ordinary image with its local platform. */
+/**
+ * Prepares a spec for a dry run. If its image is local and not uploaded yet, the result describes an ordinary image
+ * with the platform that the engine reports for it.
+ */
 async function withLocalPlatform(spec: ServiceSpec, { images }: DeployContext): Promise<ServiceSpec> {
   if (!needsUpload(spec)) return spec
   const { [imageSourceLabel]: _, ...Labels } = spec.Labels ?? {}

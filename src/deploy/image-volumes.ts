@@ -1,3 +1,6 @@
+// In Compose, an anonymous volume survives when its container is recreated. In a swarm, each new task gets an empty
+// one. So Skep turns anonymous volumes, including those from an image's `VOLUME`, into named ones ("kept" volumes). The
+// label `skep.scratch` lists the mounts whose files are disposable, and `skep.data` those whose files are not.
 import { memoize } from '../env/memoize.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { getMountTarget } from '../model/volumes/local-volumes.js'
@@ -49,8 +52,9 @@ export async function readImageVolumes(
 }
 
 /**
- * Finds the data that tasks have in anonymous volumes, because `docker stack deploy` has created their service.
- * @returns the container paths, by the name of the service.
+ * Finds the services whose tasks still have anonymous volumes, for example because `docker stack deploy` has created
+ * them.
+ * @returns the container paths of those volumes, by the name of the service.
  */
 export async function findAnonymousData(
   context: DeployContext,
@@ -78,7 +82,7 @@ export async function findAnonymousData(
 /** The state of a service before the deployment. */
 export interface FormerVolumes {
   readonly spec: ServiceSpec | undefined
-  /** From `findAnonymousData`. */
+  /** The container paths at which the current tasks have anonymous volumes. See `findAnonymousData`. */
   readonly anonymous: readonly string[]
   /** The mounts whose data the user gives up. */
   readonly leaveData: readonly string[]
@@ -88,7 +92,8 @@ export interface FormerVolumes {
 
 /**
  * Converts a service's anonymous volumes to named ones, so that their data survives updates.
- * @param isAwaited whether other services wait for it to complete. Like a job, it then gets no volumes for its image.
+ * @param isAwaited whether other services wait for this one to complete. Like a job, such a service gets no named
+ *   volumes for its image's `VOLUME` paths.
  * @throws {SwarmError} FailedPrecondition if the deployment would delete data in anonymous volumes without the user's
  *   consent.
  */
@@ -158,7 +163,8 @@ export async function keepVolumes(
 }
 
 /**
- * Returns a warning for each path in `skep.scratch` at which nothing is mounted, or one that the image is unreadable.
+ * Returns a warning for each path in `skep.scratch` at which nothing is mounted. If the image could not be read,
+ * returns a warning about that instead.
  * @param kept `spec` after `withKeptVolumes`.
  */
 function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageVolumes): string[] {
@@ -179,7 +185,7 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageV
  * Decides what happens to the anonymous volumes of a removed service that is deployed again with a locally built image.
  * Compose would start it with empty ones. Skep mounts the old ones, because they may hold a database, unless the image
  * has dropped its `VOLUME`.
- * @param spec from `keepVolumes`.
+ * @param spec the new spec, as `keepVolumes` has returned it.
  */
 export function planVolumesAfterRemoval(
   spec: ServiceSpec,
@@ -189,7 +195,8 @@ export function planVolumesAfterRemoval(
   const old = before.data.filter(
     ({ target }) => listKeptTargets(before.spec).includes(target) && !isDeclaredScratch(spec, target),
   )
-  // A new mount may be where the next version of a database looks for its files.
+  // If the service has a new mount, do not give up the old data: a newer version of a database may expect the same
+  // files at the new path.
   const hasNewMount = getMounts(spec).some(
     (mount) => findMountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
   )

@@ -1,3 +1,4 @@
+// Collects the facts from which `chooseImage` picks a service's image.
 import { DaemonError } from '../client/client.js'
 import type { ImageInspect } from '../client/responses.js'
 import { imageKey, isSameTag } from '../model/images/image-reference.js'
@@ -29,7 +30,7 @@ export async function lookUpImage(
 
   let needsLogin = false
   if (outcome === 'denied') {
-    // A node that is denied tries its own login next, so do the same.
+    // When the registry denies a pull, a node retries with the login of its own host. Do the same on the manager.
     const withNodeLogin = await askRegistry(api, image, 'node')
     const nodeOutcome = classifyResponse(withNodeLogin)
     if (nodeOutcome === 'found' || nodeOutcome === 'missing') registry = withNodeLogin
@@ -57,7 +58,10 @@ function isNewToAnyService(image: string, { written, current }: DeployContext): 
   return false
 }
 
-/** Asks the registry for an image, with the user's login. Falls back to a pull if the engine cannot ask, like Podman. */
+/**
+ * Asks the registry for an image, with the user's login. Falls back to a pull if the engine cannot query registries,
+ * which is the case for Podman.
+ */
 async function resolveTag(
   image: string,
   wantsNewest: boolean,

@@ -17,13 +17,16 @@ export interface BuiltImage {
   readonly name: string
 }
 
-/** The user for whom images are pulled. */
+/** Provides the user's registry logins, and a way to show progress to the user. */
 export interface ImageUser {
   readonly pullHeaders: PullHeaders
   readonly showStep: ShowStep
 }
 
-/** Inspects, pulls, stores and tags images on the manager that receives a deployment, or on a deployer's own engine. */
+/**
+ * Inspects, pulls, stores and tags images on the manager that receives a deployment, through the Docker API. A user
+ * with the `deploy` role may not use a manager's engine, so for that user it works on the user's own engine.
+ */
 export class ManagerImages {
   readonly #api: DockerClient
   readonly #user: ImageUser
@@ -71,7 +74,8 @@ export class ManagerImages {
   }
 
   /**
-   * Has the manager store a built image for the swarm, and prints the progress if that takes long.
+   * Asks the manager to copy a built image to the swarm's image store, from which the other nodes get it, and prints
+   * the progress if that takes long.
    * @throws {Error} with the manager's reason.
    */
   async store({ id, name }: BuiltImage): Promise<void> {
@@ -88,7 +92,7 @@ export class ManagerImages {
       throw new Error(`the manager cannot store ${name}: ${last.error ?? 'its response ended early'}`)
   }
 
-  /** Sends an image of this engine to the manager at `to`, for a stack. Returns its digest. */
+  /** Exports an image from this engine, and uploads it to the manager `to` for use by `stack`. Returns its digest. */
   async upload(name: string, to: DockerClient, stack: string): Promise<string> {
     // Without a tag, the engine would save all tags of the repository.
     const { Id = name } = (await this.find(name)) ?? {}

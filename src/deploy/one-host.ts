@@ -1,3 +1,5 @@
+// Compose runs all services on one host, and some projects depend on that. This file finds such services, and pins them
+// to one node with a `node.id` constraint.
 import { listRequiredNodes } from '../model/placement/constraint.js'
 import { isReadOnlyBind, buildReplicaIdentity } from '../model/volumes/local-volumes.js'
 import { listCommonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
@@ -160,6 +162,7 @@ export function convertPinsToDataNodes(
   return { services: specs, dataNodes }
 }
 
+/** Whether the service mounts the engine's real Docker socket, which lists only the containers of one node. */
 export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {
   // With the `skep.api` label, the service gets Skep's read-only API in place of the real Docker socket. That API
   // returns the same data on every node, so the service can run anywhere.

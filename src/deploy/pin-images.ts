@@ -21,8 +21,8 @@ import { explainWhyUnusable } from './unusable-image.js'
 
 /**
  * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
- * the image's platforms. A service with data keeps the image that it has. Warns of each tag that it cannot
- * resolve.
+ * the image's platforms. A service with data keeps its current image, because a newer one may be unable to read the
+ * data. Warns of each tag that it cannot resolve.
  * @throws {ComposeError} if a service needs an image that its nodes will not get.
  */
 export async function pinImages(draft: StackDraft, context: DeployContext): Promise<DraftEdit> {
@@ -121,7 +121,10 @@ async function addPulledDigest(
   return registry === undefined ? facts : { ...facts, registry }
 }
 
-/** Whether `skep pull` has fetched the registry's image for this service, which `writer` does not have yet. */
+/**
+ * Whether `skep pull` has fetched the registry's image for this service, and `writer`, the spec that wrote the
+ * service's data, has a different image. The user has then chosen to upgrade.
+ */
 async function wasPulled(
   { Name = '' }: ServiceSpec,
   writer: ServiceSpec,
@@ -136,8 +139,9 @@ async function wasPulled(
 }
 
 /**
- * Finds the spec that last wrote a service's data, if its image has the same tag as `spec`. That is usually the deployed
- * or removed service of the same name. Otherwise it is a service with the same volumes, because `spec` may be a rename.
+ * Finds the spec that last wrote a service's data, if its image has the same tag as `spec`. That is usually the
+ * deployed or removed service of the same name. Otherwise it is a service with the same volumes, because the user may
+ * have renamed the service.
  * @param hasAnonymousData whether the service's tasks have data that no mount of its spec shows.
  */
 export function findDataWriter(
@@ -161,7 +165,10 @@ export function findDataWriter(
   return undefined
 }
 
-/** If a node has the data of a new service, Compose has probably run the service there, with that node's image. */
+/**
+ * Like `findDataWriter`, for a service that is new to the swarm. If a node already has the service's data, `docker
+ * compose up` has probably run the service there. Returns the spec pinned to the image that this node has.
+ */
 async function findComposeWriter(
   spec: ServiceSpec,
   { registry }: ImageFacts,

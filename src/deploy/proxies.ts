@@ -1,3 +1,5 @@
+// Reverse proxies such as Traefik find their backends through the Docker socket. This file warns if such a proxy may
+// miss services because they run on another node.
 import type { ServiceSpec } from '../model/spec/index.js'
 import { getStackName } from '../model/stacks/stack.js'
 import { getConstraints } from '../compose/files/binds.js'
@@ -20,7 +22,8 @@ export function findProxyWarnings(
   const listNetworks = ({ TaskTemplate: task }: ServiceSpec) =>
     (task?.Networks ?? []).map(({ Target = '' }) => networkNames.get(Target) ?? Target)
   const pairs = all.filter(isProxy).flatMap((proxy) => {
-    // The networks of the whole stack count, because one service may read the socket for the real proxy.
+    // The networks of the whole stack count, because the service that mounts the socket may only be a socket proxy for
+    // the real reverse proxy.
     const reached = all.filter((spec) => inOneStack(spec, proxy)).flatMap(listNetworks)
     return (own.includes(proxy) ? others : own)
       .filter((spec) => mayRunAnywhere(spec) && listNetworks(spec).some((name) => reached.includes(name)))

@@ -1,3 +1,4 @@
+// Helps a deployment step that refuses a service to point to the right line of the Compose file.
 import type { ComposeError } from '../compose/positions.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import type { ServiceSpec } from '../model/spec/index.js'

@@ -1,3 +1,4 @@
+// Asks a registry for the digest and platforms of an image, through Docker's `GET /distribution/NAME/json`.
 import { Type } from 'typebox'
 import { DaemonError, type DockerClient } from '../client/client.js'
 import { errorText } from '../model/errors.js'
@@ -30,7 +31,8 @@ const distributionShape = new Shape(
 
 /**
  * Looks up an image through the manager's engine.
- * @param login whose login the registry gets. `node` is that of the manager's own host, as for a task without one.
+ * @param login the source of the credentials: the user's login, or `node` for the login of the manager's host. A node
+ *   also uses its host's login for a task that carries none.
  */
 export async function askRegistry(
   api: DockerClient,
@@ -45,6 +47,7 @@ export async function askRegistry(
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {
     const failure = registryFailure(signal.aborted ? 'no answer in time' : errorText(error))
+    // A 404 that is not the registry's own error means that the engine lacks this endpoint, as Podman does.
     const lacksRoute = failure.kind === 'unanswered' && error instanceof DaemonError && error.status === 404
     return lacksRoute ? { ...failure, kind: 'unsupported' } : failure
   }

@@ -15,7 +15,8 @@ const containerShape = new Shape(
 )
 
 /**
- * Reads the `VOLUME` paths of a service's image from one of its containers. This needs no engine on this machine.
+ * Reads the `VOLUME` paths of a service's image from one of its containers. This is the fallback for when the image
+ * itself cannot be pulled or inspected.
  * @returns undefined unless a running task has the same digest.
  * @throws the errors of `DockerClient`.
  */
@@ -34,7 +35,8 @@ export async function readRunningVolumes(
     signal: AbortSignal.timeout(readTimeoutMs),
   })
   if (Config.Volumes) return Object.keys(Config.Volumes)
-  // An engine may leave that field empty. Each `VOLUME` that the spec does not mount then appears as one of these mounts.
+  // Some engines leave `Config.Volumes` empty. Each `VOLUME` that the user has not mounted is then either a volume that
+  // Skep has named, or an anonymous volume of the container.
   return [
     ...listKeptTargets({ Name, TaskTemplate: task.Spec }),
     ...Mounts.flatMap((mount) => (anonymousName.test(mount.Name ?? '') ? mount.Destination : [])),

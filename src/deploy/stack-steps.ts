@@ -1,4 +1,5 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
+// `prepare.ts` sets their order.
 import { isNamedAfter } from '../model/access/access.js'
 import { isPinnedToHost } from '../model/placement/pins.js'
 import { siteSecrets } from '../model/services/sites.js'
@@ -21,7 +22,7 @@ export const checkExternalObjects: DeployStep = async (_, { api, project, isDepl
   const stack = project.model.name
   const { stacks } = await call(api, 'GET /skep/v1/grants')
   const grants = stacks.find((access) => access.stackName === stack)?.grants ?? []
-  // A deployer may use only the objects that are named after the stack, or granted to it.
+  // A user with the `deploy` role may use only the objects that are named after the stack, or granted to it.
   return checkExternals(
     api,
     project,
@@ -35,6 +36,7 @@ export const checkVolumes: DeployStep = async ({ services }, { api, project, cur
   for (const warning of warnings) warn(warning)
 }
 
+/** Pins services to one node if they assume a single host, as in Compose. See `pinToOneHost`. */
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   const { known, managerId, isOneHost } = context
   const withExistingData = await findServicesWithData(services, managerId, planFiles(context))
@@ -42,6 +44,7 @@ export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   return isOneHost ? { ...placed, notes: [] } : placed
 }
 
+/** Decides for each bind mount whether to send its files to the nodes, or to mount a node's path. See `placeBinds`. */
 export const placeFiles: DeployStep = async (draft, context) => {
   const { paths, secrets, leaveData, ...placed } = await placeBinds(
     context.project,
@@ -57,7 +60,7 @@ export const placeFiles: DeployStep = async (draft, context) => {
   }
 }
 
-/** Drops the services that the user has not chosen, with the files and data nodes that only they have. */
+/** Drops the services that the user has not selected, along with their configs, secrets and data locations. */
 export const selectServices: DeployStep = (draft, { project: { model }, options, current }) => {
   const { selected = Object.keys(model.services), recreated = [] } = options
   const toNames = (keys: readonly string[]) => new Set(keys.map((key) => toServiceName(model.name, key)))
@@ -71,7 +74,7 @@ export const selectServices: DeployStep = (draft, { project: { model }, options,
     services.push(recreatedNames.has(spec.Name ?? '') ? forceUpdate(spec, current) : spec)
   }
 
-  // A config or secret that no service uses stays too.
+  // Keep a config or secret if a selected service uses it, or if no service does.
   const usedBySelected = services.flatMap(listUsedFiles)
   const usedByAny = draft.services.flatMap(listUsedFiles)
   const isNeeded = ({ Name }: { readonly Name?: string }) =>
@@ -115,7 +118,10 @@ export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneH
   return { warnings: findProxyWarnings(services, deployedSpecs, networkNames) }
 }
 
-/** Removes the constraint to a host from services that their data keeps there anyway, so that the data can move. */
+/**
+ * Removes the constraint that `keepOnOneHost` has added from services with local data. The scheduler keeps such a
+ * service with its data anyway, and without the constraint the data can move to another node.
+ */
 export const tieByData: DeployStep = async (draft, context) => {
   const dataMounts = draft.services.filter(isPinnedToHost).flatMap(listDeployedDataMounts)
   const bindPaths = dataMounts.filter(({ type }) => type === 'bind').map(({ source }) => source)

@@ -1,3 +1,4 @@
+// Helpers for the tasks that `GET /tasks` returns, shared by the deployment steps and the CLI.
 import { parseTime } from '../model/text/time.js'
 import { call, type Api } from '../routes/call.js'
 import type { TaskResponse } from '../routes/schema/types.js'
@@ -8,7 +9,7 @@ export const readTimeoutMs = 15_000
 /** The states in which a task's container has ended, or will never start. */
 export const endStates = ['complete', 'failed', 'rejected', 'shutdown', 'orphaned', 'remove']
 
-/** @param filters those of `GET /tasks`. */
+/** Lists tasks, with a timeout. @param filters the `filters` parameter of `GET /tasks`. */
 export function listTasks(
   api: Api,
   filters: Readonly<Record<string, readonly string[]>>,
@@ -31,7 +32,7 @@ export function hasProcess({ Status }: TaskResponse): boolean {
   return Status.State === 'running' || Status.State === 'starting'
 }
 
-/** Whether a node has the task, and has not reported its end. */
+/** Whether the task is assigned to a node, and that node has not reported that the task has ended. */
 export function isOnNode({ Status }: TaskResponse): boolean {
   return !['new', 'pending', ...endStates].includes(Status.State)
 }

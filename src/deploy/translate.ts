@@ -1,3 +1,5 @@
+// Translates a Compose model that was sent to the API into the specs to deploy. This runs in a child process of the
+// manager (`translator-main.ts`), which sends its API requests to the manager over IPC.
 import { Readable } from 'node:stream'
 import { getBody, DockerClient, DaemonError, toDaemonError } from '../client/client.js'
 import { imageShape, type ImageInspect } from '../client/responses.js'
@@ -18,6 +20,7 @@ import { ManagerImages, type ImageUser } from './manager-images.js'
 import { prepareStack } from './prepare.js'
 import type { Wording } from './wording.js'
 
+/** Asks the parent process, skepd, to make an API request or to pull an image, and returns the response. */
 type Ask = (question: TranslatorQuestion) => Promise<EngineResponse>
 
 const wording: Wording = {
@@ -102,6 +105,7 @@ class ManagerClient extends DockerClient {
   }
 }
 
+/** Returns a transport that sends each API request through `ask`. */
 function transportOver(ask: Ask, limits: TranslationJob['limits']): ApiTransport {
   const call: ApiTransport['call'] = async ({ method, path, headers, body }, signal) => {
     const json = body === undefined ? undefined : encodeSpecs(body, limits)
@@ -122,7 +126,10 @@ function transportOver(ask: Ask, limits: TranslationJob['limits']): ApiTransport
   }
 }
 
-/** @throws {SwarmError} InvalidArgument if the specs exceed the limits. skepd then never has to read them. */
+/**
+ * Encodes specs as JSON. It checks their size in this process, so that skepd never has to parse oversized specs.
+ * @throws {SwarmError} InvalidArgument if the specs exceed the limits.
+ */
 function encodeSpecs(specs: unknown, { bytes, values }: TranslationJob['limits']): Buffer {
   const json = Buffer.from(JSON.stringify(specs))
   const counter = new JsonValueCounter()
@@ -133,7 +140,10 @@ function encodeSpecs(specs: unknown, { bytes, values }: TranslationJob['limits']
   )
 }
 
-/** Stands in for a deployer's own engine. It has only the images that this deployment has pulled. */
+/**
+ * Replaces `ManagerImages` for a user with the `deploy` role, who may not use the manager's engine. It knows only the
+ * images that this deployment has pulled.
+ */
 function deployerImages(pull: (image: string) => Promise<EngineResponse>): Preparation['images'] {
   const pulled = new Map<string, ImageInspect>()
   const refuse = (image: string) =>

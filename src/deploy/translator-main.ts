@@ -1,4 +1,5 @@
-// The process in which a manager translates one Compose model. `src/routes/compose/translator.ts` starts and ends it.
+// The process in which a manager translates one Compose model into specs. It is a separate process because even a short
+// model can take any amount of time and memory. `src/routes/compose/translator.ts` starts and ends it.
 import type { EngineResponse } from '../client/transport.js'
 import { ComposeError } from '../compose/positions.js'
 import { errorText, SwarmError } from '../model/errors.js'
@@ -12,9 +13,10 @@ import type {
 import { translate } from './translate.js'
 
 const send = (message: TranslatorMessage) => process.send?.(message)
-/** By the ID of the question. */
+/** The callbacks that wait for the parent's responses, indexed by request ID. */
 const resolvers: ((response: EngineResponse) => void)[] = []
 
+/** Sends a request to the parent process, skepd, and waits for its response. */
 function ask(question: TranslatorQuestion): Promise<EngineResponse> {
   return new Promise((resolve) => {
     const id = resolvers.length
@@ -26,7 +28,7 @@ function ask(question: TranslatorQuestion): Promise<EngineResponse> {
 /** Limits notes and warnings. They quote the model's keys, so a small model could otherwise make skepd buffer megabytes. */
 const most = { remarks: 200, characters: 2000 }
 
-/** Leaves out the middle, because a remark starts with its key and ends with its reason. */
+/** Shortens a long message by cutting out the middle, because it starts with a Compose key and ends with the reason. */
 function clip(text: string): string {
   const half = most.characters / 2
   return text.length <= most.characters ? text : `${text.slice(0, half)}…${text.slice(-half)}`

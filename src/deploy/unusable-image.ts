@@ -1,3 +1,5 @@
+// Detects before a deployment that the nodes will fail to pull or run an image, so that the user gets an error at once
+// instead of failing tasks.
 import { parseImageReference } from '../model/images/image-reference.js'
 import { normalArchitecture } from '../model/placement/platform.js'
 import type { ServiceSpec } from '../model/spec/index.js'
@@ -6,7 +8,7 @@ import type { RegistryFailure } from '../model/images/registry-failure.js'
 import type { RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'
 
-/** The facts about a service that do not come from its image. */
+/** The service whose image is checked, before and after the deployment. */
 export interface ImageRequest {
   /** The spec with the image that `chooseImage` or `keepImage` has chosen. */
   readonly chosen: ServiceSpec
@@ -29,7 +31,8 @@ export function explainWhyUnusable(
   const { chosen, current, pulls } = request
   const { registry, local, hasLogin, isOnlyEngine, needsLogin } = facts
   const isNew = getImage(chosen) !== getImage(current)
-  // A service keeps the login of an earlier deployment, and the API never shows it.
+  // The service may still have a registry login from an earlier deployment. The API never shows that login, so assume
+  // that it has one if the repository is unchanged.
   const mayHaveLogin = getRepository(getImage(current)) === getRepository(image)
   if ('digest' in registry) {
     if (!isNew) return undefined
@@ -68,7 +71,7 @@ function failureText(
     : `${image} does not exist or is private (${failure}). Check its name, or ${logIn} and add ${wording.registryAuth}`
 }
 
-/** Compares the `platform` of the Compose file with those of the image. */
+/** Returns an error text if the image has no variant for the `platform` in the Compose file. */
 function whyOtherPlatform(
   image: string,
   spec: ServiceSpec,

@@ -1,4 +1,7 @@
-/** The terms for options in error messages: flags for `skep deploy`, and parameters for the API. */
+/**
+ * How error messages name an option. The same code serves `skep deploy`, where an option is a flag such as `--pull`,
+ * and the API, where it is a parameter such as `pull=true`.
+ */
 export interface Wording {
   /** The option that asks for the newest images. */
   readonly pull: string

@@ -1,3 +1,5 @@
+// Computes shell completions. The scripts of `skep completion` run `skep __complete WORDS...`, which walks the tree of
+// commands to find what may follow.
 import type { CommandUnknownOpts, Option } from 'commander'
 import { argumentValues } from '../help.js'
 import { isKind, fetchNames, type Candidate, type Kind } from './live-names.js'
@@ -10,6 +12,7 @@ interface Completion {
 
 type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
 
+/** Cobra's codes that tell the shell whether to offer file names, and whether to add a space after the word. */
 const directives = { withFiles: ':0', withoutFiles: ':4', withoutFilesOrSpace: ':6' }
 
 /**

@@ -1,3 +1,4 @@
+// Fetches the names of the swarm's objects for shell completion, such as the services for a `SERVICE` argument.
 import { inTime } from '../../env/deadline.js'
 import { listLabelNames } from '../../model/labels/index.js'
 import type { DaemonClient } from '../../client/daemon-client.js'

@@ -1,8 +1,11 @@
+// Lets scripts that were written for `docker compose` run with `skep`. Following `table.ts`, it accepts the Compose
+// flags that make no difference, and refuses unsupported commands and flags with a hint.
 import { Command, Option, type CommandUnknownOpts } from 'commander'
 import { ownValue } from '../../env/own.js'
 import { usePlainOutput } from '../output.js'
 import { composeWords } from './table.js'
 
+/** The Compose flags that ask for output without colors and cursor movement. */
 const plainFlags = ['--no-ansi', '--ansi never', '--progress plain', '--no-color']
 
 /** Turns a list of flags from the table into options that the help does not show. */
@@ -12,7 +15,10 @@ export function toHiddenOptions(list = ''): readonly Option[] {
   )
 }
 
-/** Adds those of Compose's commands and flags that `skep` does not declare itself, so that it can ignore or refuse them. */
+/**
+ * Adds the Compose commands and flags that `skep` does not declare itself, so that it can ignore or refuse them.
+ * @param verb the subcommand that the user has typed, such as `up`.
+ */
 export function addComposeWords(program: CommandUnknownOpts, verb: string): void {
   const row = ownValue(composeWords, verb)
   if (typeof row === 'string') {
@@ -28,7 +34,7 @@ export function addComposeWords(program: CommandUnknownOpts, verb: string): void
 function addFlags(command: CommandUnknownOpts, verb: string): void {
   const row = ownValue(composeWords, verb)
   if (typeof row !== 'object') return
-  // The commands are constants of their modules, so an earlier call may have added the flags.
+  // Skip flags that the command already has. Commands are module-level objects, so an earlier call may have added them.
   const lacking = (list?: string) =>
     toHiddenOptions(list).filter(({ long }) => !command.options.some((option) => option.long === long))
   for (const option of [row.idle, row.hidden].flatMap(lacking))

@@ -1,17 +1,20 @@
+// Lists every subcommand ("verb") and flag of `docker compose`, and what `skep` does with it. `npm run schema`
+// generates docs/reference/compose-commands.md from this table, and test/conformance/compose-words.test.ts compares the
+// table with the real Compose.
+
 /**
- * Every verb and flag that `docker compose --help` and its subcommands print, and what `skep` does with it.
- * `npm run schema` writes docs/reference/compose-commands.md from it, and test/conformance/compose-words.test.ts compares it with
- * the real Compose. A list of flags reads `-d,--detach --scale=`, where `=` marks a flag with a value.
+ * How `skep` treats the flags of one Compose subcommand. Each list of flags is a string such as `-d,--detach --scale=`,
+ * where `=` marks a flag that takes a value.
  */
 
 export interface Verb {
-  /** The flags that the command declares, with Compose's effect. */
+  /** The flags that `skep` implements with the same effect as Compose. */
   readonly same?: string
   /** The flags that Skep accepts and ignores, because they change only Compose's display, or ask for Skep's default. */
   readonly idle?: string
   /** Like `idle`, for the flags that Compose accepts, but leaves out of its help. Older scripts have them. */
   readonly hidden?: string
-  /** The remedy, by list of flags. */
+  /** The flags that Skep refuses. Each key is a list of flags, and its value tells the user what to do instead. */
   readonly refused?: Readonly<Record<string, string>>
 }
 
@@ -22,7 +25,10 @@ const noRegistry =
 const ofRun = "run 'skep run SERVICE', which waits for a task and has its exit code"
 const ofWatch = "develop with 'docker compose watch', and deploy with 'skep up --build'"
 
-/** By verb. The key '' has the flags before the verb. A string means that Skep refuses the verb, and is the remedy. */
+/**
+ * The table, by subcommand. The key '' holds the global flags, which come before the subcommand. A string value means
+ * that Skep refuses the subcommand, and tells the user what to do instead.
+ */
 export const composeWords: Readonly<Record<string, Verb | string>> = {
   '': {
     same: '-f,--file= -p,--project-name= --env-file= --profile= --project-directory=',

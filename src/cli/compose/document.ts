@@ -1,3 +1,5 @@
+// Parses the YAML of a Compose file into a plain tree, and records the line of each value for error messages. It
+// resolves aliases, merge keys and scalars itself, so that the result matches that of Compose's Go parser.
 import {
   isAlias,
   isMap,
@@ -50,6 +52,7 @@ class DocumentReader {
   /** The ancestors of the node being read. An alias to one of them would recurse forever. */
   readonly #open = new Set<Node>()
   readonly #targets: ReadonlyMap<Alias, Node | undefined>
+  /** How much of `limits` remains. Each value that is read counts against it. */
   readonly #left = { ...limits }
   readonly #warn: Warn | undefined
 
@@ -163,6 +166,7 @@ class DocumentReader {
     })
   }
 
+  /** Records the line of the value at `path`. */
   #note(node: unknown, path: Path): void {
     const range = (node as Node | null)?.range
     if (range) this.#positions.set(Positions.key(path), this.#position(range[0]))

@@ -1,9 +1,11 @@
+// Compose's flags that select a project, such as `-f` and `-p`. Every command loads this file, so it must not import
+// the Compose loader, which would slow down their start.
 import { Option, type Command } from 'commander'
 import type { Argv } from '../../model/text/shell.js'
 import { nonEmpty, collectRepeated } from '../flags.js'
 import { targetFlags } from '../target.js'
 
-/** Compose's flags that choose the project. Every command loads this file, so it must not import the loader. */
+/** The values of the flags that select the project. */
 
 export interface ProjectFlags {
   readonly file?: readonly string[] | undefined
@@ -13,10 +15,10 @@ export interface ProjectFlags {
   readonly projectDirectory?: string | undefined
 }
 
-/** The flags of this process. `locateHere` reads them. */
+/** The project flags that this process was started with. `locateHere` reads them. */
 export let projectFlags: ProjectFlags = {}
 
-/** Adds to `projectFlags`. A list grows, and any other value is replaced. */
+/** Merges `flags` into `projectFlags`. Lists are appended, and other values are replaced. */
 export function chooseProject(flags: ProjectFlags): void {
   const joined = (key: 'file' | 'envFile' | 'profile') => [
     ...(projectFlags[key] ?? []),
@@ -38,7 +40,10 @@ export function rememberLine(leading: Argv, words: Argv): void {
   typed = { leading, words }
 }
 
-/** Returns this process's command with other flags for its project, for the user to paste. */
+/**
+ * Returns the command line of this process with its project flags replaced by `flags`. Error messages suggest the
+ * result to the user.
+ */
 export function buildCommand(flags: ProjectFlags): Argv {
   const [verb = '', ...rest] = typed.words
   // Only `deploy` and `up` take project flags after their name. In `run`, a `-f` may belong to the container's command.
@@ -65,7 +70,7 @@ export function buildCommand(flags: ProjectFlags): Argv {
 }
 
 function withoutProjectFlags(words: Argv): string[] {
-  // Short flags may follow the switches `-d` and `-y` in one word.
+  // Also match combined short flags such as `-df FILE`, where the project flag follows `-d` or `-y`.
   const pattern =
     /^(?:-([dy]*)[fcp](.*)|--(?:file|compose-file|env-file|profile|project-name|project-directory)(=.*)?)$/s
   const kept: string[] = []
@@ -79,7 +84,10 @@ function withoutProjectFlags(words: Argv): string[] {
   return kept
 }
 
-/** Gives a command the flags, and lets them choose the project before it or a command below it runs. */
+/**
+ * Adds the project flags to a command. Their values are stored in `projectFlags` before the command or one of its
+ * subcommands runs.
+ */
 export function addProjectFlags<T extends Pick<Command, 'addOption' | 'hook'>>(command: T): T {
   const list = (flags: string, text: string) => new Option(flags, text).argParser(collectRepeated)
   const single = (flags: string, text: string) => new Option(flags, text).argParser(nonEmpty)

@@ -1,3 +1,5 @@
+// Loads Compose files into one tree, as Docker Compose does: it interpolates variables, expands the short syntax,
+// resolves `include` and `extends`, and merges the files. A `Layer` is one file's tree, or the result of a merge.
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import type { ReadFile } from '../../compose/project.js'
@@ -95,10 +97,16 @@ function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']
   }
 }
 
-/** Compose keeps these keys as lists. It turns others, such as `networks`, into mappings once it has read their file. */
+/**
+ * If the user writes one of these keys as a list, Compose keeps it as a list while merging. It converts other keys,
+ * such as `networks`, into mappings as soon as it has read their file.
+ */
 const keysKeptAsLists = ['environment', 'labels', 'args', 'sysctls']
 
-/** Warns about a `!reset` that Compose ignores, because the earlier value is a list, or a merge has made it one. */
+/**
+ * Warns about a `!reset` that Skep applies but Compose would ignore. Compose cannot reset an entry of a list, and it
+ * turns some mappings into lists when it merges them.
+ */
 function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
   for (const path of above.resets) {
     const isRemoved = getValueAt(below.tree, path) !== undefined && getValueAt(above.tree, path) === undefined

@@ -117,7 +117,7 @@ function findStandardFiles(start: string, readFile: ReadFile): readonly string[]
 export interface ProjectSource {
   /** Absolute paths of the Compose files. Later files override earlier ones. */
   readonly files: readonly string[]
-  /** Whether a flag or `COMPOSE_FILE` has named them. */
+  /** Whether a flag or `COMPOSE_FILE` has named the files. If not, they were found by their default names. */
   readonly namesFiles?: boolean
   /** Env files to read instead of the `.env` in the project's directory. */
   readonly envFiles: readonly string[]

@@ -1,3 +1,4 @@
+// Compose's rules for merging a later file, such as `compose.override.yaml`, over an earlier one.
 import { mapValues, ownValue } from '../../env/own.js'
 import {
   asMapping,

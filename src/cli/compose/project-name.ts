@@ -1,4 +1,5 @@
-// Finds the name of a project. Commands such as `skep ps` need nothing else, so this file must not import the loader.
+// Finds the name of a project. Commands such as `skep ps` need nothing else, so this file must not import the Compose
+// loader (`load.ts`), which would slow down their start.
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import { withLocation } from '../../compose/positions.js'
@@ -29,7 +30,7 @@ export const parseLayers = ({ files, readFile }: ProjectFiles) =>
  * because other values can refer to it through interpolation.
  */
 function writtenName(source: ProjectFiles, environment: Environment): string | undefined {
-  // Most commands need only the name, and parsing the YAML takes long.
+  // Parsing YAML is slow, so skip the files that do not contain the word `name`.
   const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
   const { tree, positions } =
     parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}

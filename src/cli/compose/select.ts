@@ -1,11 +1,11 @@
+// Selects and edits the services of a project, as Compose's arguments and flags do. All functions are pure.
 import type { ComposeModel, ServiceModel } from '../../compose/model.js'
 import type { Project } from '../../compose/project.js'
 import { mapServices } from '../../compose/stack/report.js'
 
-/** Chooses and edits the services of a project, as Compose's arguments and flags do. All functions are pure. */
-
 /**
- * Returns the keys of the named services, and perhaps of those that they depend on. No name means all services.
+ * Returns the keys of the named services, and with `withDependencies` also of the services that they depend on. If
+ * `named` is empty, returns all services.
  * @throws {Error} if the project has no such service.
  */
 export function selectServices(

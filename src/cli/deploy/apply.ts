@@ -1,3 +1,5 @@
+// The second half of `skep deploy` and `skep rollback`: asks the swarm for a plan (a dry run), prints it, stores the
+// new stack in one transaction, and waits for the result.
 import { randomUUID } from 'node:crypto'
 import { hostname, userInfo } from 'node:os'
 import type { DeploymentResponse, DeployPlan } from '../../routes/schema/types.js'
@@ -36,15 +38,19 @@ export interface ApplyOptions extends Remarks {
   readonly prune: boolean
   readonly withRegistryAuth: boolean
   readonly detach: boolean
-  /** Whether to ask before replicas begin to share files. */
+  /** Whether to ask for confirmation if scaling up makes several replicas write to the same files. */
   readonly asks?: boolean
-  /** See `Followed`. */
+  /** The stage of the deployment at which to stop waiting. See `FollowTarget.until`. */
   readonly until?: Stage | undefined
   /** A duration in Go's syntax, such as `10m`. */
   readonly timeout: string
   readonly format: 'text' | 'json'
 }
 
+/**
+ * The exit codes of a deployment. `late`: the command timed out. `troubled`: the services run, but need attention.
+ * `changes`: a dry run has found changes. Code 1 means that the deployment was refused and changed nothing.
+ */
 export const exitCodes = { converged: 0, failed: 2, late: 3, troubled: 4, changes: 10 } as const
 /** Requests need a timeout, because a connection to a dead host reports no error. */
 const responseTimeoutMs = 120_000
@@ -56,12 +62,14 @@ export interface StackCalls {
   readonly services: Stack['services']
   readonly isRollback?: boolean
   readonly plan: () => Promise<DeployPlan>
+  /** `basis` comes from the plan. It identifies the state of the stack that the plan was computed for. */
   readonly apply: (
     query: { readonly basis: string; readonly author: string },
     headers: Readonly<Record<string, string>>,
   ) => Promise<Stored>
 }
 
+/** Returns the requests that deploy the specs in `json` as the stack `id`. */
 export function specCalls(
   api: DaemonClient,
   id: string,
@@ -83,6 +91,7 @@ export function specCalls(
   }
 }
 
+/** Returns the requests that roll the stack `id` back from one deployment to an earlier one. */
 export function rollbackCalls(
   api: DaemonClient,
   id: string,
@@ -202,7 +211,7 @@ export function followService(
 
 /**
  * Waits for stacks and services after a stop, a start, a restart or a scaling.
- * @param changed a name stands for a service.
+ * @param changed the stacks and services to wait for. A plain string is the name of a service.
  * @returns the first exit code that is not 0, as those of `applyStack`.
  */
 export async function followReplicas(
@@ -235,7 +244,10 @@ async function followAll(
   return results.map(({ outcome }) => exitCodes[outcome]).find((code) => code !== 0) ?? 0
 }
 
-/** Returns undefined if the proxies cannot be read, as for a new stack. The ending then says nothing about visitors. */
+/**
+ * Fetches the request counts of a stack from Skep's reverse proxies, so that the summary can say whether requests
+ * failed during the deployment. Returns undefined if there are no counts, as for a new stack.
+ */
 function countVisitors(api: DaemonClient, query: { readonly name: string; readonly since?: string }) {
   const signal = AbortSignal.timeout(readTimeoutMs)
   return call(api, 'GET /skep/v1/visitors', { query, signal }).catch(() => undefined)
@@ -267,7 +279,7 @@ export async function commit(
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const newPlan = await timeout.ask(calls.plan).catch(undefinedIfRefused)
       if (attempt < attempts) continue
-      // The same basis means that the stack has not changed.
+      // A plan's `basis` identifies the state of the stack. If it is unchanged, none of the attempts was applied.
       if (newPlan?.basis === basis) throw error
       throw new OutOfTime(errorText(error), { cause: error })
     }

@@ -85,7 +85,7 @@ export class Builder implements ImageBuilder {
         done.catch((error: unknown) => failure.abort(error)),
       )
     }
-    // No build may still run when the tags are restored.
+    // Wait for all builds, even after a failure, so that none is still running when `restoreTags` is called.
     await this.#images.changing(Promise.all(running.values()))
     failure.signal.throwIfAborted()
   }

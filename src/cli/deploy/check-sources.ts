@@ -1,5 +1,6 @@
-// A stack records the Compose files, env files and profiles that each service was deployed with. This check stops a later
-// command that forgets one, such as `-f compose.prod.yaml`, from silently reverting its settings.
+// A stack records the Compose files, env files and profiles that each service was deployed with. This check stops a
+// later command that forgets one, such as `-f compose.prod.yaml`, from silently reverting its settings. Such a record
+// is called a "source" (`StackSource`).
 import { existsSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import type { Project } from '../../compose/project.js'

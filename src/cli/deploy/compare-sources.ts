@@ -65,7 +65,10 @@ interface ProjectDirectories {
   readonly deployed: string
 }
 
-/** A command needs an earlier env file only if the project uses one of its variables, and the shell lacks that. */
+/**
+ * A command needs an earlier env file only if the project uses one of its variables, and the shell does not set that
+ * variable.
+ */
 function compareEnvFiles(
   source: StackSource,
   here: Checkout,

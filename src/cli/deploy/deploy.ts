@@ -1,3 +1,5 @@
+// The flow of `skep deploy` and `skep up`: select the services, build their images, prepare the specs with the steps in
+// `src/deploy`, and apply them. A "deployer" is a user with the `deploy` role, who may not build on a manager's engine.
 import { existsSync, realpathSync } from 'node:fs'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/text/duration.js'
@@ -40,7 +42,7 @@ import { listNamedServices } from '../names/index.js'
 
 /** The flags of `skep deploy` and `skep up`. */
 export interface DeployOptions extends ApplyOptions {
-  /** The keys of the services to deploy. The others stay as they run. Default: all. */
+  /** The keys of the services to deploy. The other services are left unchanged. Default: all. */
   readonly services?: readonly string[]
   /** False leaves out the services that `services` depend on. */
   readonly deps?: boolean
@@ -71,7 +73,7 @@ const files: UserFiles = {
 
 /**
  * Prepares a project, shows the plan, applies it, and waits for the result.
- * @param apply if given, gets the prepared stack, and replaces showing, applying and waiting.
+ * @param apply if given, it is called with the prepared stack instead of `applyStack`.
  * @returns the exit code.
  * @throws {ComposeError | DaemonError} only if the stack has not changed.
  */
@@ -129,7 +131,7 @@ export async function deploy(
       warn: (text) => console.error(`! ${text}`),
     })
     const isSelected = ({ serviceName }: ServiceNote) => stack.untouched?.includes(serviceName) !== true
-    // A script is not asked, because Compose does not ask either. It still gets the plan's warning.
+    // Do not prompt without a terminal, because Compose does not prompt either. The plan still shows its warning.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
     const applyOptions = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
     const calls = specCalls(api, name, { ...stack, sources: [source] }, applyOptions, await message)
@@ -148,7 +150,10 @@ export async function deploy(
   }
 }
 
-/** Waits until the swarm has stored the built images, so that a prune cannot destroy them. @returns the exit code. */
+/**
+ * Copies the built images to the swarm's image store, so that they survive a `docker image prune` on the manager.
+ * @returns the exit code.
+ */
 async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[]): Promise<number> {
   try {
     for (const image of unstored) await images.store(image)
@@ -160,7 +165,10 @@ async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[
   }
 }
 
-/** Returns the files to record with the stack. @throws {Error} if the command omits one that it was deployed with. */
+/**
+ * Returns the files to record with the stack. @throws {Error} if the command omits a file or profile that the stack was
+ * deployed with.
+ */
 async function mustKeepSources(
   api: DaemonClient,
   project: Project,
@@ -205,7 +213,8 @@ export async function deployMissing(api: DaemonClient, project: Project, options
 
 /** Starts a service unless it runs. @returns whether the caller must wait for it to come up. */
 async function startIfDown(api: DaemonClient, id: string): Promise<boolean> {
-  // Check first, because a deployer may depend on an administrator's service, but not start it (e2e/cli/daily-work).
+  // Check the state first: a deployer's service may depend on an administrator's service, which the deployer is not
+  // allowed to start (e2e/cli/daily-work).
   const current = await call(api, 'GET /skep/v1/services/{id}', { id, query: { anyRelease: true } })
   const isRunning = current.services[0]?.state === 'converged'
   const { outcome } = isRunning ? current : await call(api, 'POST /skep/v1/services/{id}/start', { id })
@@ -230,7 +239,8 @@ async function chooseBuilds(
   options: DeployOptions,
   images: ManagerImages,
 ) {
-  // Compose looks for the files of a build only when it builds. Many guides hand out a Compose file without them.
+  // Compose looks for the files of a build only when it builds. Do the same for `skep up`, because many tutorials
+  // provide a Compose file without its build context.
   const mustHaveFiles = options.build ?? !options.keepsImages
   const { builds: declared, project } = splitBuilds(whole, (path) => !mustHaveFiles || existsSync(path))
   const builds: ImageBuild[] = []

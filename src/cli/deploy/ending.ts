@@ -1,4 +1,5 @@
-// Prints the lines that follow a deployment's progress display: remarks first, and the result last.
+// Prints the lines that follow a deployment's progress display: first warnings and notes, then a summary such as "shop
+// is live at https://shop.example". A "site" is a route of Skep's built-in reverse proxy.
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { formatCount } from '../../model/text/units.js'
@@ -13,6 +14,7 @@ import type { Report } from './progress.js'
 export interface ReleaseFigures {
   /** The time since the command began. */
   readonly elapsedMs: number
+  /** The proxy's counts of all requests and of failed requests during the deployment. */
   readonly visitors?: Visitors | undefined
 }
 
@@ -156,7 +158,7 @@ function waitLines({ cause, services }: Report): readonly string[] {
 
 type Cause = NonNullable<Report['cause']>
 
-/** Returns the end of the log, a hint for some causes, and what runs now. */
+/** Returns the end of the log, a hint for some causes, and which version of each service runs now. */
 function causeLines(cause: Cause, { services, returned = [], released = [] }: Report): readonly string[] {
   const { kind, serviceName, lastLines = [], logError } = cause
   const lines = lastLines.map((line) => `| ${line}`)

@@ -1,3 +1,5 @@
+// Waits for a deployment to finish, and passes its progress to the display. The swarm's leader decides the outcome: the
+// CLI only reads reports, so the deployment continues if the CLI is interrupted.
 import { tolerating, withMarkedLineBreaks, type DaemonClient } from '../../client/daemon-client.js'
 import { readLines } from '../../client/multiplexed.js'
 import { stages, type Stage } from '../../model/stacks/deployment.js'
@@ -32,7 +34,7 @@ export interface Result {
   readonly outcome: 'converged' | 'failed' | 'troubled' | 'late'
   /** The last report. Its `outcome` is still `running` if the command stopped following early. */
   readonly report: Report
-  /** A line for each canary of this deployment. */
+  /** A line with the result of each canary update in this deployment. */
   readonly canaries: readonly string[]
 }
 
@@ -56,7 +58,7 @@ export async function follow(
   const updated = new Set<string>()
   let hasPrintedProblem = false
   let waitReasonTimer: NodeJS.Timeout | undefined
-  // A daemon that stops may end its stream before the first line.
+  // Start with an empty report, because a daemon that is shutting down may end its stream before the first line.
   let report: Report = { ...removed, outcome: 'running' }
   function canStopEarly({ reached }: Report): boolean {
     // The last stage ends with an outcome, so only an earlier stage lets the command stop early.

@@ -1,8 +1,9 @@
+// Fetches the earlier deployments of a stack, each with its specs and the Compose files that it came from.
 import { tolerating } from '../../client/daemon-client.js'
 import { call, type Api } from '../../routes/call.js'
 import type { SpecsHistory } from '../../routes/schema/types.js'
 
-/** The newest first. */
+/** A stack's deployments, newest first. */
 export type Deployments = SpecsHistory['deployments']
 
 export type KnownDeployments = Pick<SpecsHistory, 'deployments' | 'removed'>

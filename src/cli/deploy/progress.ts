@@ -23,7 +23,10 @@ interface Row {
   readonly state: string
   readonly count?: string
   readonly reason?: string
-  /** When the service got this state and count. Absent if it was done from the beginning. */
+  /**
+   * When the service reached this state and count, in milliseconds since the display started. Absent if the service was
+   * already done at the start.
+   */
   readonly sinceMs?: number | undefined
 }
 
@@ -106,7 +109,7 @@ export class ServiceDisplay {
     const nowMs = this.#elapsedMs
     const last = this.#logged.get(name)
     const isNew = row.state !== (last?.row.state ?? '') || row.count !== last?.row.count
-    // Ignore the reason of a row that is done. That of a cron job changes all the time, as its next run gets closer.
+    // Ignore the reason of a row that is done, because a cron job's reason changes all the time as its next run nears.
     const hasNewReason = row.mark !== 'done' && !!row.reason && row.reason !== last?.row.reason
     const isLasting = hasNewReason && nowMs - (last?.atMs ?? 0) >= quietMs
     if (!isNew && !isLasting) return
@@ -160,7 +163,8 @@ function buildRow(name: string, report: Report): Row {
   if (state === 'stopped') return { state: 'stopping' }
   if (isUndone && state === 'updating') return { state: 'reverting', count, reason }
   if (state === 'converged' || stage === 'serving' || stage === 'watched') {
-    // Without a health check or a site, a running service may be a migration, which is done only when it exits.
+    // A running service with neither a health check nor a proxy route may be a database migration, which is done only
+    // when it exits. So do not mark it as done yet.
     const serves = service.hasHealthCheck || service.sites || (report.reached ?? 'started') !== 'started'
     if (state === 'failing') return { state: up, count, reason: `restarted after ${reason}` }
     return { ...(serves && { mark: 'done' }), state: up, count }

@@ -1,3 +1,4 @@
+// Formats a deployment plan: the diff that the swarm computes before `skep deploy` applies a stack.
 import type { DeployPlan, PlannedChange, SpecChange } from '../../routes/schema/types.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { formatTable } from '../table.js'
@@ -14,7 +15,7 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 
 /**
  * Shortens a plan that is about to be applied. It omits what the following output shows anyway: the progress display
- * names each service, and the last line gives the release and the measured downtime.
+ * names each service, and the summary gives the deployed version and the measured downtime.
  */
 export function shortenPlan(plan: DeployPlan, specs: readonly ServiceSpec[]): DeployPlan {
   const changes: DeployPlan['changes'][number][] = []

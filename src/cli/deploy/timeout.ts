@@ -1,3 +1,4 @@
+// Timeouts and retries that let a CLI command ride out a daemon restart or a leader election.
 import { setTimeout as wait } from 'node:timers/promises'
 import { errorText } from '../../model/errors.js'
 import { connectTimeoutMs } from '../../client/connection.js'

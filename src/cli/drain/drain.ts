@@ -18,6 +18,7 @@ export interface DrainOptions {
   readonly wait: boolean
   readonly dryRun: boolean
   readonly format: 'text' | 'json'
+  /** Shortens the name or path of a volume for display. */
   readonly short: ShortPath
 }
 
@@ -57,9 +58,9 @@ export class Drain {
   }
 
   /**
-   * Runs the moves one by one, so that each service is down only while its own data travels. The node stays active
-   * meanwhile: if a move fails, its tasks start there again.
-   * @returns the plan for what is left.
+   * Moves the node's volumes to other nodes one by one, so that each service is down only while its own data travels.
+   * The node stays active meanwhile: if a move fails, its tasks start there again.
+   * @returns a new plan, which lists the data that is still on the node.
    */
   async #moveData(nodeId: string, first: DrainPlan): Promise<DrainPlan> {
     const tried = new Set<string>()
@@ -80,7 +81,8 @@ export class Drain {
       const request = call(this.#client, 'POST /skep/v1/volume-moves', { query })
       const started = await request.catch((error: unknown) => {
         if (isInterruption(error)) throw error
-        // The swarm has changed since the plan.
+        // The swarm has refused the move, because it has changed since the plan. Print the reason and try the next
+        // target.
         return this.#say(errorText(error))
       })
       if (started === undefined) continue
@@ -90,7 +92,8 @@ export class Drain {
       const waiting = result.waiting.filter((replica) => users.includes(replica))
       if (result.state === 'done' && waiting.length > 0)
         this.#fail(`${waiting.join(', ')} did not start on ${result.to.hostname} in time.`)
-      // Try the next target only if the nodes' checks failed. A move that got further has stopped the tasks.
+      // Try the next target only if the move failed in its initial checks, before it copied anything. A move that got
+      // further has already stopped the tasks.
       if (result.state !== 'failed' || result.totalBytes > 0) return
     }
   }
@@ -149,7 +152,7 @@ export class Drain {
   }
 
   #plan(nodeId: string): Promise<DrainPlan> {
-    // A real move asks the nodes itself.
+    // Only a dry run needs the plan to query the nodes. A real move makes those checks when it starts.
     const { moveData, dryRun: askNodes } = this.#options
     const request = { id: nodeId, query: { moveData, askNodes } }
     return readWithRetries(
@@ -170,6 +173,7 @@ export class Drain {
 
 const hasData = ({ moves, obstacles }: DrainPlan) => moves.length + obstacles.length > 0
 
+/** Whether no other node can run the task. */
 const isStranded = ({ outcome }: DrainPlan['tasks'][number]) => outcome === 'be stranded'
 
 function strandedText(name: string, { tasks }: DrainPlan): string {

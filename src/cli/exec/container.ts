@@ -1,3 +1,4 @@
+// Finds the containers that `skep exec` and `skep cp` work on, given a service's name.
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
 import { argv, inline } from '../../model/text/shell.js'
@@ -51,8 +52,10 @@ export async function findContainers(
 }
 
 /**
- * Returns the last task of each replica that has had a container, unless its data has moved to another node since.
- * @throws {Error} if a copy would be lost, because the next start creates new containers.
+ * For `skep cp` on a stopped service: returns each replica's newest task that has a container, unless the service's
+ * data has moved to another node since.
+ * @throws {Error} if the user copies to a path outside the volumes. The next start creates new containers, so the files
+ *   would be lost.
  */
 async function lastTasks(
   api: Api,

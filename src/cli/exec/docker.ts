@@ -5,8 +5,8 @@ import { dockerEnvironment } from '../../client/endpoint.js'
 import { getTarget } from '../target.js'
 
 /**
- * Runs the docker CLI against the daemon of `skep`, and returns its exit code. `skep cp` relies on it, because it
- * already extracts archives from a hostile container safely.
+ * Runs the docker CLI against the daemon of `skep`, and returns its exit code. `skep cp` relies on it, because `docker
+ * cp` already extracts archives from a hostile container safely.
  */
 export async function runDocker(args: readonly string[]): Promise<number> {
   const docker = spawn('docker', args, { stdio: 'inherit', env: dockerEnvironment(getTarget().variables) })

@@ -8,7 +8,10 @@ import { pause } from '../env.js'
 
 type ExecOptions = CallArguments<'POST /containers/{id}/exec'>[0]['json']
 
-/** An engine may close a command's streams a moment before it knows the exit code. */
+/**
+ * The delays before each attempt to read the exit code. An engine may close a command's streams a moment before it
+ * knows that code.
+ */
 const exitChecksMs = [0, 20, 200, 2000]
 const lostConnection = 'the connection has ended before the command, which may still run'
 
@@ -31,7 +34,7 @@ export async function runInContainer(
   const { stdout } = process
   const ConsoleSize = Tty ? [stdout.rows, stdout.columns] : undefined
   const connection = await hijack(api, `${path}/start`, { Tty, ConsoleSize })
-  // The command may just have ended.
+  // Ignore a failed resize, because the command may just have ended.
   const resize = () =>
     Promise.allSettled([api.send('POST', `${path}/resize?h=${stdout.rows}&w=${stdout.columns}`)])
   const { isBroken } = await relay(connection, Tty ? 'terminal' : stdout, {
@@ -42,7 +45,8 @@ export async function runInContainer(
     },
   })
   if (!isStdoutOpen()) return 128 + constants.signals.SIGPIPE
-  // A connection is also reset if the command leaves input unread.
+  // A reset proves a lost connection only if no input was sent, because a command that leaves input unread also causes
+  // a reset.
   if (isBroken && !process.stdin.readableDidRead) throw new Error(lostConnection)
 
   for (const delayMs of exitChecksMs) {

@@ -110,7 +110,10 @@ function findDeployment({ stackName, deployments }: SpecsHistory, wanted: number
   throw new Error(`stack ${stackName} has no deployment ${wanted}: it has ${known}`)
 }
 
-/** Gives the values of `--leave-data` their full names. `scope` is the stack or service to roll back. */
+/**
+ * Expands the service names in the values of `--leave-data`, such as `db:/data` to `shop_db:/data`. `scope` is the
+ * stack or service to roll back.
+ */
 async function expandMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {
   if (mounts === undefined) return undefined
   const services = listNamedObjects(await listServices(api))

@@ -1,3 +1,5 @@
+// Skep sends small read-only bind mounts, such as `./nginx.conf:/etc/nginx/nginx.conf:ro`, to the nodes as archives
+// inside secrets. This file builds those secrets.
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
 import { emptyDirectory, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'

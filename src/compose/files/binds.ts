@@ -1,3 +1,5 @@
+// Types and helpers for the code that decides how each bind mount works in a swarm (see `place.ts`). To "ship" a mount
+// means to send a copy of its files to the nodes inside a secret.
 import { posix } from 'node:path'
 import { listRequiredNodes } from '../../model/placement/constraint.js'
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
@@ -18,6 +20,7 @@ export type PathContent =
   /** The files cannot be packed into a secret and sent to the nodes. Messages print `reason` right after the path. */
   | { readonly kind: 'unshippable'; readonly reason: string }
 
+/** One bind mount of one service. */
 export interface Bind {
   readonly service: ServiceSpec
   /** The corresponding entry in the service's `Mounts`. */
@@ -50,7 +53,10 @@ export interface BindDecision {
   readonly mount?: Mount
   /** The only node that has the files, or that will get them. */
   readonly nodeId?: string | undefined
-  /** True for a read-only mount whose service must run where the files are. A writable mount implies that. */
+  /**
+   * True for a read-only mount whose service must run on the node that has the files. Writable mounts do not need this
+   * flag, because the scheduler keeps a service with its data anyway.
+   */
   readonly follows?: boolean
   /** The IDs of the nodes that lack the path. */
   readonly lacking?: readonly string[]
@@ -126,7 +132,10 @@ export function isWritable({ mount }: Bind): boolean {
   return mount.ReadOnly !== true
 }
 
-/** Whether a mount ties its service to no node, so that each node has its own files there. */
+/**
+ * Whether the label `skep.scratch` declares the mount's files disposable. The service may then run on any node, and
+ * each node has its own files at that path.
+ */
 export function isScratchBind({ service, mount }: Bind): boolean {
   return isDeclaredScratch(service, getMountTarget(mount))
 }
@@ -136,7 +145,10 @@ export function overlap(a: string, b: string): boolean {
   return isWithin(a, b) || isWithin(b, a)
 }
 
-/** Whether a mount asks to create its missing source. As in Compose 5, any `bind` options do so unless they say no. */
+/**
+ * Whether a mount asks to create its missing source. As in Compose 5, a mount with a `bind` section does so unless it
+ * sets `create_host_path: false`.
+ */
 export function createsSource({ bind }: Bind['written']): boolean {
   return bind !== undefined && bind.create_host_path !== false
 }

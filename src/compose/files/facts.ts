@@ -1,3 +1,5 @@
+// The inputs from which this directory decides where bind mounts live. It does no I/O itself: `deploy/bind-facts.ts`
+// provides the implementation.
 import type { NodeRef } from '../../model/objects.js'
 import type { ServiceData } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -5,7 +7,7 @@ import type { PathContent } from './binds.js'
 
 /** A deployed service, or a removed one whose data the swarm still has. */
 export interface DeployedService extends ServiceData {
-  /** The node of the service's most recent task that has started, or else of its data. */
+  /** The node of the service's most recent task that has started, or else the node that has its data. */
   readonly nodeId: string | undefined
 }
 

@@ -6,7 +6,7 @@ import type { BindFacts, DeployedService } from './facts.js'
 /**
  * Finds the new services whose volumes or paths already have data on another node than the manager, for example from
  * `docker compose up`. Pinning such a service to the manager would start it empty.
- * @returns each such service as if it had run on that node.
+ * @returns an entry for each such service, in the form of a removed service that last ran on that node.
  */
 export async function findServicesWithData(
   services: readonly ServiceSpec[],

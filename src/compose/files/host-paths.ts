@@ -1,3 +1,5 @@
+// Handles bind mounts of absolute paths, such as `/srv/media:/media`. Such a path may exist on only some nodes, so it
+// limits where the service can run. A "writer" is a mount that holds application data, and any other is a "reader".
 import { groupBy } from '../../env/group-by.js'
 import { isDockerSocket } from '../../model/services/docker-socket.js'
 import { listSpecMounts, isWithin } from '../../model/volumes/local-volumes.js'
@@ -31,7 +33,7 @@ export async function placeHostPaths(
   facts: BindFacts,
   projectDirectory: string,
 ): Promise<readonly BindDecision[]> {
-  // The nodes cannot look up a template, and each has a Docker socket.
+  // Skip paths with a template, which the nodes cannot look up, and the Docker socket, which every node has.
   const plainBinds = binds.filter(({ source }) => !isDockerSocket(source) && !source.includes('{{'))
   const writers = plainBinds.filter(keepsData)
   const readers = plainBinds.filter((bind) => !keepsData(bind))
@@ -92,7 +94,10 @@ function lacksPath({ paths }: NodePaths, path: string): boolean {
   return paths !== undefined && !paths.includes(path)
 }
 
-/** Returns the manager if the user deploys on it, and no other node has the path that these mounts will write to. */
+/**
+ * Chooses the manager as the node for a path that no service uses yet, if `skep deploy` runs on the manager and no
+ * other node has that path. Returns undefined to leave the choice to the scheduler.
+ */
 async function chooseManagerForNewPath(
   path: string,
   writers: readonly Bind[],
@@ -133,7 +138,7 @@ async function findDataNode(
   const { service, source } = reader
   const services = [service, ...writers.map((writer) => writer.service)]
   if (source === '/' || isWritable(reader) || isPlaced(service)) return undefined
-  // Each node has its own files.
+  // With scratch mounts and services that run on many nodes, each node has its own files, so there is no single node.
   if ([reader, ...writers].some(isScratchBind) || services.some(spreads)) return undefined
   const isOwnWriter = writers.length > 0 && writers.every((writer) => writer.service === service)
   if (isOwnWriter) return undefined
@@ -151,7 +156,7 @@ async function findDataNode(
   const [candidate, ...otherCandidates] = nodes.filter((node) =>
     writers.some((writer) => !lacksPath(node, writer.source)),
   )
-  // If no node has the path, choose the manager. Any comparison returns it.
+  // If no node has the path, choose the manager. `compare` is called only because its result names the manager.
   if (candidate === undefined) return facts.compare('/')
   const hasResponded = candidate.paths !== undefined
   return hasResponded && otherCandidates.length === 0 ? candidate : undefined
@@ -173,7 +178,8 @@ function findDataToRead(
     (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
   )
   if (related.length > 0) return related
-  // A directory such as `/var/log` may contain the data of any service. That counts only if nothing else places the reader.
+  // A directory such as `/var/log` may contain the data of any service. Follow such unrelated data only if the reader
+  // has neither constraints nor data of its own.
   const canRunAnywhere = getConstraints(service).length === 0 && listDeployedDataMounts(service).length === 0
   return canRunAnywhere ? overlapping : []
 }

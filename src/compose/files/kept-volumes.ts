@@ -1,3 +1,5 @@
+// A "kept" volume is an anonymous volume that Skep has given a name, so that it outlives its task. A "scratch" mount is
+// one whose files are disposable, according to the label `skep.scratch`.
 import { posix } from 'node:path'
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch, withDeclared } from '../../model/volumes/mount-kinds.js'
@@ -58,7 +60,10 @@ function toNamedVolume(mount: Mount, { Name = '', Labels }: ServiceSpec): Mount 
   }
 }
 
-/** Whether the labels declare a mount as scratch. Passes on only the labels, so that a global mode has no effect. */
+/**
+ * Whether the labels declare a mount as scratch. Passes on only the labels, because `isDeclaredScratch` also considers
+ * whether the service is global.
+ */
 const isScratch = ({ Labels = {} }: ServiceSpec, target: string) => isDeclaredScratch({ Labels }, target)
 
 /** Whether a `VOLUME` of the service's image may need a name. If not, the caller can skip inspecting the image. */

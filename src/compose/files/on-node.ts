@@ -1,3 +1,7 @@
+// Chooses the node for project files that Skep does not ship, that is, does not copy to the nodes in a secret. A
+// writable `./data` is the typical case. It stays a bind mount, so its service must run on the node that has the
+// directory. "This machine" is the one that runs `skep deploy`, and "the manager" is the node that receives the
+// deployment.
 import { isWithin, isTemplate } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
 import {
@@ -34,7 +38,7 @@ export interface NodeBind extends ProjectBind {
   readonly nodePath: string
 }
 
-/** Where the files of a group of bind mounts are. */
+/** The location of the files of a group of bind mounts whose source paths overlap. */
 export interface BindLocation {
   /** The mounts, each with its final path on the node. */
   readonly binds: readonly NodeBind[]
@@ -123,7 +127,7 @@ async function locateExistingFiles(
   let text = `stays on ${hostnames || 'the node that has it'}`
   if (ignoresLocalFiles) text += ': the files on this machine are not used'
 
-  // If the swarm has recorded no data at a writable path, that may be on a file system that all nodes share.
+  // If the swarm has recorded no data at a writable path, the path may be on a file system that all nodes share.
   const needsNode = dataNodes.length > 0 || needsOneNode(binds) || !binds.some(isWritable)
   return { binds, nodeId: needsNode ? nodeId : undefined, text, isWarning: ignoresLocalFiles }
 }
@@ -187,8 +191,9 @@ async function needsOtherNode(
 }
 
 /**
- * Decides whether the files that this manager has replace those that an earlier deployment mounted.
- * @throws {ComposeError} if both are data, and the user has not chosen.
+ * Decides whether to mount the files of the current checkout instead of the path that an earlier deployment mounted.
+ * This is possible only if `skep deploy` runs on the manager.
+ * @throws {ComposeError} if the checkout has files, the earlier path has data, and the user has not chosen one.
  */
 async function takesOwnFiles(
   group: readonly NodeBind[],

@@ -1,3 +1,6 @@
+// In Compose, a bind mount refers to the user's machine. In a swarm, the task may run on any node. So Skep "ships"
+// small read-only files of the project: it sends a copy to the nodes inside a secret. All other bind mounts use a path
+// on a node, and their services must run on a node that has that path.
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { withDeclared } from '../../model/volumes/mount-kinds.js'
 import { withPin } from '../../model/placement/pins.js'
@@ -31,7 +34,7 @@ export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
   /** The secrets that carry the project's bind-mounted files to the nodes, as archives. The services refer to them. */
   readonly secrets: readonly SecretSpec[]
-  /** The path that each of these secrets carries, as the user wrote it, by the secret's name. */
+  /** Maps the name of each of these secrets to the mount's source path, such as `./conf`. */
   readonly paths: ReadonlyMap<string, string>
   /** One sentence for each bind mount, which explains to the user how it is handled. */
   readonly notes: readonly ServiceNote[]
@@ -39,9 +42,11 @@ export interface PlacedBinds {
   readonly warnings: readonly string[]
   /** The mounts that were writable, and now ship the same files read-only. Replacing them loses no data. */
   readonly leaveData: readonly string[]
+  /** The node that has, or must get, the files of each mount that is tied to one node. */
   readonly dataNodes: readonly DataNode[]
 }
 
+/** Why a mount cannot be shipped, and what the user can do about it. */
 type Obstacle = Pick<NodeBind, 'reason' | 'remedy'>
 
 /**
@@ -145,7 +150,10 @@ function checkSourcesExist(project: Project, binds: readonly ProjectBind[], fact
   }
 }
 
-/** Returns a mount's path on the node, where an earlier deployment may have put the files of its group. */
+/**
+ * Returns a mount's source path on the node. It differs from the path on this machine if an earlier deployment of the
+ * mount, or of an overlapping one in `group`, ran in another directory.
+ */
 function findNodePath(
   project: Project,
   bind: ProjectBind,
@@ -171,7 +179,7 @@ function findWrittenData(
 }
 
 /**
- * Decides where a group of overlapping mounts is, whose files Skep does not ship.
+ * Chooses the node and the paths for a group of overlapping mounts that Skep does not ship.
  * @returns the decisions, and the mounts that are left to `placeHostPaths`.
  */
 async function placeUnshipped(
@@ -199,7 +207,8 @@ async function placeUnshipped(
     } else if (hasWriter) {
       decisions.push(decideScratch(bind, buildMount(bind)))
     } else {
-      // Nothing ties this service to the files, so it can only stay away from the nodes without them.
+      // A scratch mount (label `skep.scratch`) does not tie its service to one node. So treat it like an absolute path,
+      // and only exclude the nodes that lack it.
       hostPaths.push({ ...bind, source: bind.nodePath })
     }
   }
@@ -227,7 +236,10 @@ function mustBeOnOneNode(decisions: readonly BindDecision[]): void {
   )
 }
 
-/** Returns the mounts whose data this deployment ships, because the user has added `:ro` and deploys on the data's node. */
+/**
+ * Returns the mounts that were writable and are now shipped, because the user has added `:ro`. A mount counts only if
+ * `skep deploy` runs on the node that has its data, because only then does the archive contain that data.
+ */
 async function findShippedData(
   shipped: readonly BindDecision[],
   { deployed, compare }: BindFacts,
@@ -390,6 +402,7 @@ function applyPlacement(service: ServiceSpec, decisions: readonly BindDecision[]
   return withPin(withDeclared(service, 'data', dataTargets), 'missing-path', constraints.sort())
 }
 
+/** Builds the decision for a mount that the label `skep.scratch` declares disposable. It is tied to no node. */
 function decideScratch(bind: ProjectBind, mount: Mount): BindDecision {
   const hasLocalFiles = !isBlank(bind.content)
   let text = 'is scratch, so each node has its own'

@@ -1,3 +1,6 @@
+// A relative bind mount such as `./data` must keep its path on the node, even if a later deployment runs in another
+// directory or on another machine. So each service records its paths in a label, as `{"./data":"/srv/shop/data"}`. This
+// file writes and reads that label.
 import { posix } from 'node:path'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
@@ -49,7 +52,10 @@ export function listPossibleNodePaths(
   return [...nodePaths]
 }
 
-/** Converts a path of this machine to the node's. @param anchor a nearby path whose place on the node is known. */
+/**
+ * Converts a path of this machine to the node's.
+ * @param anchor another path of the project, for which both forms are known.
+ */
 function toNodePath(source: string, anchor: { readonly source: string; readonly nodePath: string }): string {
   return posix.resolve(anchor.nodePath, posix.relative(anchor.source, source))
 }

@@ -1,3 +1,5 @@
+// Lists each key of the Compose specification with how Skep treats it in a swarm, and checks a project against that
+// list.
 import type { ComposeModel } from '../model.js'
 import { isList, isMapping, PathRules, asTexts, type Path, type Value } from '../tree.js'
 import type { KeyReport } from './report.js'
@@ -21,6 +23,7 @@ function refused(text: string, values?: RegExp): KeyVerdict {
   return { kind: 'refused', text, ...(values && { values }) }
 }
 
+/** Assigns one verdict to several paths: `prefix` followed by each of the whitespace-separated `names`. */
 function keys(verdict: KeyVerdict, prefix: string, names: string): Readonly<Record<string, KeyVerdict>> {
   return Object.fromEntries(names.split(/\s+/).map((name) => [`${prefix}${name}`, verdict]))
 }

@@ -1,3 +1,6 @@
+// Skep's scheduler keeps a service on the node that has its data. The label `skep.data` lists the mounts that count as
+// data, and `skep.volume-copies` says whether all replicas share one copy (`one`) or each node has its own
+// (`per-node`). This file sets the defaults of both labels for Compose projects.
 import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volumes.js'
 import { listDataMounts, declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
 import { listProtectedMounts } from '../../model/volumes/service-data.js'

@@ -4,6 +4,7 @@ import type { ComposeModel, MountModel, ServiceModel, Environment } from '../mod
 import { toBytes } from '../scalars.js'
 import { filled, present } from './present.js'
 
+/** Converts the `volumes` and `tmpfs` keys of a Compose service to the `Mounts` of Docker's container spec. */
 export function toMounts(service: ServiceModel, model: ComposeModel): readonly Mount[] {
   const { volumes = [], tmpfs = [] } = service
   return [...volumes.map((mount) => toMount(mount, model)), ...tmpfs.map(toTmpfs)]

@@ -1,3 +1,5 @@
+// Helpers for building specs that omit unset and empty fields, as Docker's CLI does.
+
 /** Returns the object without its undefined fields. */
 export function present<T extends object>(fields: { readonly [K in keyof T]: T[K] | undefined }): T {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T

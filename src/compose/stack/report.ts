@@ -1,3 +1,4 @@
+// Types and helpers for the steps in `adapt/`, which rewrite a Compose project for a swarm.
 import { mapValues } from '../../env/own.js'
 import type { ComposeModel, ServiceModel } from '../model.js'
 import type { Path } from '../tree.js'

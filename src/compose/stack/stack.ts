@@ -19,8 +19,11 @@ export interface Stack {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
+  /** For each service, which update settings the Compose file sets and which it leaves to Skep's defaults. */
   readonly composeServices?: readonly ComposeService[]
+  /** The Compose files and profiles that the stack was deployed from. */
   readonly sources?: readonly StackSource[]
+  /** For some mounts, the node that has or must get their data. */
   readonly dataNodes?: readonly DataNode[]
   /** The names of the project's services that `services` leaves out, and that stay as they are. */
   readonly untouched?: readonly string[]
@@ -39,7 +42,6 @@ export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwn
     if (image === undefined) throw positions.error('must be set', ['services', key, 'image'])
   }
 
-  // `located` adds the file and line to an error.
   const convertSources = (kind: 'configs' | 'secrets') =>
     listNonExternal(model[kind]).map(([key, source]) =>
       withLocation([kind, key], positions, () => toSourceSpec(source, model, readFile)),

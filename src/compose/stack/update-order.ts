@@ -1,3 +1,5 @@
+// Chooses `start-first` as the default update order where it avoids downtime and is safe. Docker's default is
+// `stop-first`.
 import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ComposeService } from '../../model/objects.js'
 import { listWritableMounts } from '../../model/volumes/service-data.js'
@@ -7,10 +9,10 @@ import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import { isAwaited } from './dependencies.js'
 
 /**
- * Makes updates and rollbacks start a new task before they stop the old one, if that keeps a client served and the two
- * can safely overlap. Any order in the Compose file takes precedence. This replaces no task, because the order is not
- * part of a task's spec.
- * @param spec must mount the volumes of its image, unless the result is only for a dry run.
+ * Makes updates and rollbacks start a new task before they stop the old one, if the service has clients and the two
+ * tasks can safely overlap. Any order in the Compose file takes precedence. Adding the order to a deployed service
+ * restarts no task, because the order is not part of a task's spec.
+ * @param spec must already include the mounts for its image's `VOLUME` paths, unless the result is only for a dry run.
  */
 export function withStartFirst(spec: ServiceSpec, dependencies: readonly Dependency[]): ServiceSpec {
   const { UpdateConfig: update, RollbackConfig: rollback } = spec
@@ -45,7 +47,10 @@ export function toComposeService({ Name = '', UpdateConfig, RollbackConfig }: Se
 /** The labels and the variable that give a service a route in Traefik, caddy-docker-proxy or nginx-proxy. */
 const ownProxyRoute = /^(traefik\.(enable=true|http\.|tcp\.|udp\.)|caddy(_\d+)?=|VIRTUAL_HOST=)/
 
-/** Whether the file names a client of the service. An open port does not, because it may only serve metrics. */
+/**
+ * Whether the Compose file shows that the service has clients: it publishes a port, another service depends on it, or a
+ * reverse proxy routes to it. A port that is not published does not count, because it may only serve metrics.
+ */
 function hasClients(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
   const { Labels = {}, Env = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
   const labels = Object.entries({ ...spec.Labels, ...Labels }).map(([name, value]) => `${name}=${value}`)

@@ -1,3 +1,4 @@
+// Translates the `build` section of a Compose service into the arguments of `docker build`.
 import { posix } from 'node:path'
 import type { BuildModel, ComposeModel, ServiceModel, Environment } from '../../../compose/model.js'
 

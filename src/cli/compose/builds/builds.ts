@@ -1,3 +1,5 @@
+// Finds the images that a Compose project builds, validates their `build` sections, and orders the builds.
+// `cli/deploy/builder.ts` runs them.
 import { posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Project, ReadFile } from '../../../compose/project.js'

@@ -12,8 +12,9 @@ interface Link {
 }
 
 /**
- * Gives a service every name under which Compose would make its container reachable. The container's name becomes a
- * label, because a new alias would restart the tasks of a stack that `docker stack deploy` has created.
+ * Gives a service every name under which Compose would make its container reachable. Links and the host name become
+ * network aliases. The container's name goes into a label instead, because a new alias would restart the tasks of a
+ * stack that `docker stack deploy` has created.
  */
 export const adaptNames: Adaptation = (model, report) => {
   const links = listLinks(model)

@@ -11,9 +11,9 @@ type Refuse = (text: string) => never
 /** The published ports that are in use, by their `portName`. */
 interface UsedPorts {
   readonly inProject: Set<string>
-  /** With the name of the deployed service that has each. */
+  /** Maps each port that the swarm already publishes to the name of its service. */
   readonly inSwarm: ReadonlyMap<string, string>
-  /** The numbers of `inSwarm`, in ascending order. */
+  /** The port numbers in `inSwarm`, in ascending order. */
   readonly swarmNumbers: readonly number[]
 }
 
@@ -81,6 +81,7 @@ function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, mod
   return isClosed ? 'all networks of the service are internal' : undefined
 }
 
+/** Returns the host address for ports that name none, from the option `host_binding_ipv4` of the service's networks. */
 function findDefaultAddress({ networks = {} }: ServiceModel, model: ComposeModel): string | undefined {
   return Object.keys(networks)
     .map((key) => model.networks[key]?.driver_opts?.[`${bridgeOptionPrefix}host_binding_ipv4`])

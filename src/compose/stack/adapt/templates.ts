@@ -9,8 +9,8 @@ import {
 import { mapServices, type Adaptation } from '../report.js'
 
 /**
- * Matches the start of a Go template that is meant for Swarm, and so must not be escaped. That is one which uses
- * `.Service`, `.Node`, `.Task` or a secret, or one which is already escaped, like `{{"{{"}}`.
+ * Matches the start of a Go template that is meant for Swarm, and so must not be escaped. Such a template uses
+ * `.Service`, `.Node`, `.Task` or a secret, or is already escaped, like `{{"{{"}}`.
  */
 const swarmAction = String.raw`${secretAction.source}|\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
 const anySwarmAction = new RegExp(swarmAction, 's')
