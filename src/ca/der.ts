@@ -1,6 +1,11 @@
 import asn1, { type Asn1 } from 'node-forge/lib/asn1.js'
 import { formatTime, parseTime } from '../model/text/time.js'
 
+/**
+ * Small helpers that build and read ASN.1 values in DER, the binary format of certificates and signing requests. They
+ * wrap node-forge's ASN.1 module.
+ */
+
 export type { Asn1 }
 
 const { Class, Type: tag } = asn1
@@ -139,7 +144,7 @@ export function decodeTime(value: Asn1 | undefined): number {
   if (year === undefined) throw new DerError('expected a time in UTC')
   const written = `${year}-${rest.slice(0, 2).join('-')}T${rest.slice(2).join(':')}Z`
   const unixMs = parseTime(written)
-  // JavaScript reads 30 February as a day in March.
+  // Format the result again to detect impossible dates, because JavaScript reads 30 February as a day in March.
   if (unixMs === undefined || formatTime(unixMs) !== written) throw new DerError('no such date')
   return unixMs
 }

@@ -2,7 +2,10 @@ import { SwarmError } from '../model/errors.js'
 import type { Certificate } from './certificate.js'
 import type { NodeIdentity, NodeRole } from '../model/nodes/node-identity.js'
 
-/** The role in a node certificate. A witness only votes in Raft: it has neither manager nor worker permissions. */
+/**
+ * A node's certificate states its identity: the node ID as CN, the cluster ID as O, and the role as OU. Besides
+ * Docker's two roles there is the witness, which only votes in Raft and has neither manager nor worker permissions.
+ */
 export type { NodeIdentity, NodeRole }
 
 /** The OU of a manager's certificate. Nodes also use it as the TLS server name when they call a manager. */

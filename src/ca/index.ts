@@ -1,3 +1,8 @@
+/**
+ * The swarm's certificate authority: root and node certificates, join tokens, the key files on a node's disk, and the
+ * TLS options for traffic between nodes.
+ */
+
 export { findIssuer, parseCertificate, parseCertificates, tlsInfo, type Certificate } from './certificate.js'
 export { verifyChain } from './chain.js'
 export { createCsr, parseCsr } from './csr.js'

@@ -74,7 +74,8 @@ export function createSigner(certPem: string, keyPem: string, intermediatesPem =
 
 /**
  * Creates a self-signed P-256 root for a cluster. Returns the certificate and the unencrypted key in PEM.
- * @param options `servesTls` lets a server present it. Otherwise OpenSSL refuses it in TLS 1.2, even if it checks no trust.
+ * @param options `servesTls` adds the key usage that a TLS server needs to present this certificate as its own. Without
+ * it, OpenSSL refuses the certificate in TLS 1.2, even if verification is turned off.
  */
 export function createRootCa(
   env: Env,
@@ -240,6 +241,7 @@ export function signedDer(algorithm: SignatureAlgorithm, key: KeyObject, body: r
   return toDer(sequence(signed, algorithmIdentifier(algorithm), bitString(signature)))
 }
 
+/** Returns the fields of a TBSCertificate that come before the extensions. */
 function head(
   env: Env,
   algorithm: SignatureAlgorithm,

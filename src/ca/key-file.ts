@@ -26,7 +26,10 @@ export interface KeyFile {
    * enabled.
    */
   readonly dataKeyNeedsRotation: boolean
-  /** The version of the cluster object whose unlock key encrypts this file. */
+  /**
+   * The version of the cluster object that had the unlock key of this file. KEK (key encryption key) is Docker's name
+   * for the unlock key.
+   */
   readonly kekVersion: number
 }
 

@@ -3,6 +3,7 @@ import { matchesHost, type ChainAndKey } from '../model/services/sites.js'
 import { parseCertificates } from './certificate.js'
 import { parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 
+/** A TLS certificate that Skep's HTTP proxy presents for a web site. It is unrelated to the swarm's own CA. */
 export interface SiteCertificate extends ChainAndKey {
   /** The names for which a proxy may present it, in lower case. Traefik also counts the common name. */
   readonly names: readonly string[]
@@ -18,7 +19,7 @@ export interface SiteCertificate extends ChainAndKey {
 export function parseSiteCertificate(pem: string): SiteCertificate {
   const chain = parseCertificates(pem)
   const [{ dnsNames, subject, notBeforeMs, notAfterMs, publicKey }] = chain
-  // `cat` joins two blocks in one line if the first file lacks its last newline.
+  // Start each block on a new line. If the user concatenated files that lack a final newline, two blocks share a line.
   const key = parsePrivateKey(pem.replaceAll('-----BEGIN ', '\n$&'))
   if (!publicKeyDer(key).equals(publicKeyDer(publicKey)))
     throw badRequest('the key does not belong to the first certificate')

@@ -59,7 +59,10 @@ export class RaftDriver {
   readonly #saves: Saves
   readonly #snapshots: Snapshots
   #installing = false
-  /** A `Ready` that changes the members. Nothing is sent or applied until it is on disk. */
+  /**
+   * A batch of work that commits a membership change. Nothing is sent or applied until it is on disk, because a restart
+   * derives the members from the commit index on disk.
+   */
   #held: Ready | undefined
   readonly #changes = new PendingChanges()
   #leadership: Leadership = { isLeader: false, leaderId: undefined, term: 0 }
@@ -74,7 +77,7 @@ export class RaftDriver {
 
   /**
    * Loads the log and starts the member.
-   * @param loaded as for `openLog`.
+   * @param loaded the result of an earlier `storage.load()`, if nothing has been written since.
    * @throws if the log is unreadable or contradicts the state machine.
    */
   static async start(env: Env, options: RaftDriverOptions, loaded?: LogState): Promise<RaftDriver> {
@@ -314,7 +317,8 @@ export class RaftDriver {
       this.#core.step(message)
     } catch (error) {
       if (!(error instanceof RefusedMessageError)) this.#fatal(asError(error))
-      // The transport learns of a removal after the next write. It needs the connection to tell the removed member.
+      // Do not throw for a sender that has just been removed, because that would close its connection. The transport
+      // learns of the removal after the next write, and needs the connection to tell that member.
       else if (!this.#core.membership.removedIds.includes(message.from)) throw error
     }
   }

@@ -1,3 +1,8 @@
+/**
+ * Raft consensus: replicates a log of opaque entries to all managers, and applies it to a state machine. `RaftDriver`
+ * is the entry point.
+ */
+
 export {
   MembershipError,
   NotLeaderError,

@@ -13,7 +13,10 @@ export interface SavesHost {
   readonly onFailed: (error: unknown) => void
 }
 
-/** Tracks the disk writes in progress, and reports their completion in order. */
+/**
+ * Tracks the Raft log's disk writes for `RaftDriver`, and reports their completion in order. Each write belongs to one
+ * `Ready`, a batch of work from the Raft core. Several writes can be in progress at once.
+ */
 export class Saves {
   readonly #storage: LogStorage
   readonly #host: SavesHost

@@ -2,8 +2,8 @@ import type { Revision, TableName, Tables, Task, taskGroups } from '../model/obj
 import { checkSupported, UnsupportedStateError } from './unsupported.js'
 
 /**
- * The effect of a log entry on one object. An update carries only the top-level fields that changed, so a task's new
- * status takes about 150 bytes instead of its whole spec.
+ * One write to one object. A transaction becomes a Raft log entry that holds a list of these actions. An update carries
+ * only the top-level fields that changed, so a task's new status takes about 150 bytes instead of its whole spec.
  */
 export type Action =
   | { [K in TableName]: TableAction<K> }[TableName]
@@ -45,7 +45,10 @@ export type NewObject<T> = Omit<T, 'version' | 'sameSpecVersions'>
 /** The metadata fields that the store sets automatically on an object. */
 type StoreFields = 'id' | 'version' | 'sameSpecVersions' | 'createdAtMs' | 'updatedAtMs'
 
-/** Fields to change; `undefined` removes an optional one. The same holds inside each of the `taskGroups`. */
+/**
+ * Fields to change; `undefined` removes an optional one. The nested objects of a task that are listed in `taskGroups`,
+ * such as `data`, are patched in the same way, field by field.
+ */
 export type Patch<T> = {
   readonly [F in Exclude<keyof T, StoreFields>]?:
     | ([T, F] extends [Task, TaskGroup] ? Patch<NonNullable<T[F]>> : T[F])

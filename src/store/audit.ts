@@ -5,7 +5,12 @@ import { auditText, oldestFirst } from '../model/access/audit.js'
 import type { AuditRecord } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 
-/** An action that a caller has done or tried. */
+/**
+ * Writes the audit log, which records each user's API writes and refused requests. The records are objects in the
+ * store, so Raft replicates them.
+ */
+
+/** An API operation that a caller has performed or attempted. */
 export type AuditAttempt = Pick<AuditRecord, 'action' | 'stack' | 'concernsAllStacks'>
 export type AuditOutcome = Pick<AuditRecord, 'result' | 'reason'>
 /** `count` is the number of requests that the entry stands for. Default: 1. */
@@ -18,7 +23,7 @@ export type AuditEntry = AuditAttempt &
  * a flood cannot erase another user's records, and a flood of refusals cannot erase a write.
  */
 const auditLimits = { writes: 2000, refusals: 500 } as const
-/** A full log loses this many records at once, because finding the oldest means sorting it. */
+/** The number of old records to delete at once from a full log, because finding the oldest requires sorting the log. */
 const trimStep = 100
 
 /**
@@ -27,6 +32,7 @@ const trimStep = 100
  */
 const mergeMs = 3_600_000
 const maxDistinctRefusals = 20
+/** The fields of the catch-all record for the refusals beyond `maxDistinctRefusals`. */
 export const furtherRefusals = {
   action: 'further requests',
   result: 'refused',

@@ -1,5 +1,5 @@
-// Index keys that readers also need to compute. They have their own file because routes use them on workers, which
-// never load the tables.
+// Computes keys of the store's secondary indexes. These functions are separate from `schema.ts` because API routes also
+// use them on workers, which never load the store's tables.
 import type { Task } from '../model/objects.js'
 import { joinsProxyNetwork, proxyNetwork } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'

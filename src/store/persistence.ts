@@ -58,8 +58,9 @@ export interface StagedObjects {
 }
 
 /**
- * Writes the store's objects, in the background, to the database that holds the Raft log. A restart loads them and
- * applies only the later entries, so the log can be compacted. `segments.ts` describes the format.
+ * Writes the store's changed objects, in the background, to the database that holds the Raft log. Each such write is
+ * called a flush. A restart loads them and applies only the later entries, so the log can be compacted. `segments.ts`
+ * describes the format.
  */
 export class ObjectPersistence {
   readonly #env: Env

@@ -35,7 +35,7 @@ const byValue = <T>(valueOf: (object: T) => string | readonly string[] | undefin
 const byStack = <T extends Parameters<typeof getStackName>[0]>() =>
   byValue((object: T) => getStackName(object))
 
-/** Finds a service by the keys of its spec, and by those of its earlier releases. */
+/** Indexes a service by the keys of its current spec, and of the earlier specs (releases) that are still in use. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
   hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good && a.slotReleases === b.slotReleases,
   keysOf: (service) => [...new Set(listLiveReleases(service).flatMap(({ spec }) => keysOf(spec)))],
@@ -47,7 +47,10 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(formatPublishedPort)
 
-/** A retired secret or config is not indexed by name or stack. The index `state` finds it under the key `retired`. */
+/**
+ * The indexes of secrets and configs. A retired one is not indexed by name or stack. The index `state` finds it under
+ * the key `retired`.
+ */
 const fileIndexes = {
   name: indexBy((file: Secret | Config) => (file.isRetired ? undefined : file.spec.Name), lowerCase),
   stack: byValue((file: Secret | Config) => (file.isRetired ? undefined : getStackName(file))),
@@ -73,9 +76,9 @@ const indexes = {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
     volume: byValue((copy: LocalVolume) => volumeKey(copy)),
     replica: byValue(({ users }: LocalVolume) => users),
-    /** Finds the copies that a backup job or a move has locked, by its ID. */
+    /** Finds the volume instances that a backup job or a move has locked, by the ID of that job or move. */
     lockOwner: byValue(({ lock }: LocalVolume) => lock?.ownerId),
-    /** Finds the copies that a service has mounted as data, by its name. */
+    /** Finds the volume instances that a service has mounted as data, by the service's name. */
     service: indexBy(
       ({ mountedBy }: LocalVolume) => mountedBy,
       (mounts) => [...new Set(mounts.map(({ serviceName }) => serviceName))],
@@ -97,7 +100,10 @@ const indexes = {
       ({ spec }: Service) => spec.Labels,
       (labels) => [...(isSite(labels) ? ['site'] : []), ...(isProxy(labels) ? ['proxy'] : [])],
     ),
-    /** Finds the services that depend on another one, by its name and the condition, such as `shop_db healthy`. */
+    /**
+     * Finds the services that depend on another one, by that service's name and the condition, such as `shop_db
+     * healthy`.
+     */
     dependency: indexBy(
       ({ dependsOn }: Service) => dependsOn,
       (dependencies) => dependencies?.map(({ dependsOn, condition }) => `${dependsOn} ${condition}`),

@@ -15,7 +15,7 @@ export interface Commit {
   readonly changes: readonly Change[]
 }
 
-/** The objects, and the cluster time by which to judge their age. A `Store` is one. */
+/** Read access to the objects, together with the clock for measuring their age. `Store` implements this. */
 export interface TimedView {
   readonly view: View
   readonly clock: Pick<ClusterClock, 'nowMs'>
@@ -45,8 +45,8 @@ export const lostLeadershipText = 'raft: failed to process the request: node los
 export const maxEntryBytes = 1.5 * 1024 * 1024
 
 /**
- * Holds the cluster's objects in memory. Transactions become log entries, and only applying the log changes the
- * committed objects. See DESIGN.md.
+ * Holds the cluster's objects in memory. Transactions become entries of the Raft log, and only applying the log changes
+ * the committed objects, so every manager has the same state. See DESIGN.md.
  */
 export class Store {
   /** Committed objects, as of `appliedIndex`. */

@@ -21,13 +21,18 @@ import { isUniquelyNamed, type TableSet, type View } from './schema.js'
 export interface Tx extends View {
   /** The wall clock time of this transaction, recorded in the objects that it writes. For display only. */
   readonly nowMs: number
-  /** The time of this transaction in cluster time. Use it for delays and timeouts. */
+  /**
+   * The time of this transaction on the clock that all managers share (`ClusterClock`). Use it for delays and timeouts.
+   */
   readonly clusterMs: number
   /** The changes that this transaction has made so far. */
   readonly changes: readonly Change[]
-  /** The reader of this transaction's error or result. Access control narrows it for a deployer's write. */
+  /**
+   * The stacks whose names may appear in this transaction's error or result. Access control narrows it for a deployer:
+   * a user who is confined to certain stacks.
+   */
   visibility: Visibility
-  /** Whether a deployer has asked for this write. Access control sets it. */
+  /** Whether a deployer (see `visibility`) has asked for this write. Access control sets it. */
   byDeployer: boolean
   /**
    * @returns the object; its version is filled in when the transaction ends.
@@ -64,7 +69,7 @@ const unnumbered = -1
 
 /** An open transaction. It writes directly to the tables that hold uncommitted state, and can undo all its writes. */
 export class Draft {
-  /** This draft together with the tables. */
+  /** The `Tx` that callers get: this same object, with the tables added as properties. */
   readonly tx: Tx
   readonly nowMs: number
   readonly clusterMs: number
@@ -187,7 +192,10 @@ export class Draft {
   }
 }
 
-/** Adds the unchanged fields of each group that the patch changes, because an action replaces top-level fields. */
+/**
+ * Completes a patch of a task's nested objects (`taskGroups`) with their unchanged fields, because an action replaces
+ * each top-level field as a whole.
+ */
 function withWholeGroups(task: Task | undefined, patch: Patch<Task>): Patch<Task> {
   let whole = patch
   for (const name of taskGroups)

@@ -1,4 +1,5 @@
-// Stops, configures and starts the systemd units of dockerd and skepd.
+// Stops, configures and starts the systemd units of dockerd and skepd, for `skep socket on` and for migrations. With
+// the socket on, skepd serves /var/run/docker.sock, and dockerd listens on another path.
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -16,6 +17,7 @@ import {
   type SocketAccess,
 } from './units.js'
 
+/** Whether skepd has taken over Docker's socket. */
 export const isSocketOn = (): boolean => existsSync(dockerDropIn)
 
 /**

@@ -6,6 +6,11 @@ import {
 } from '../model/services/docker-socket.js'
 
 /**
+ * The systemd files that `skep socket on` installs. They make skepd serve /var/run/docker.sock, so that all Docker
+ * clients talk to Skep, and move dockerd to another socket.
+ */
+
+/**
  * The presence of this systemd drop-in marks that skepd has taken over Docker's socket. It is therefore the first file
  * to be written and the last to be deleted.
  */

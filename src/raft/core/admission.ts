@@ -12,7 +12,10 @@ export interface MemberView {
   readonly lastIndex: number
 }
 
-/** The messages that a witness may send. It only replies, because it never leads or campaigns. */
+/**
+ * The messages that a witness (a tie-breaking voter that stores no data) may send. It only replies, because it never
+ * leads or campaigns.
+ */
 const witnessTypes: ReadonlySet<Message['type']> = new Set([
   'preVoteReply',
   'voteReply',

@@ -1,11 +1,12 @@
 /** When the leader is known to be down, followers spread their elections over this many ticks to avoid a split vote. */
 const expireSoonTicks = 5
 /**
- * Healthy members may need this many terms in a row, because votes can split. Each further term doubles the timeout.
+ * The number of elections in quick succession that is still normal, because votes can split. Each further one doubles
+ * the election timeout, up to `maxDoublings` times.
  */
 const usualTerms = 3
 const maxDoublings = 3
-/** Each time that a term has lasted this many election timeouts, one recent term is forgotten. */
+/** The backoff decays: after this many election timeouts without a new term, the count of recent terms drops by one. */
 const calmTimeouts = 10
 
 /** A member's election timer, heartbeat timer and leader lease, counted in ticks. */
@@ -36,8 +37,8 @@ export class Timers {
   }
 
   /**
-   * Records a new term. With PreVote, a term begins only if a majority responds. So if many terms follow each other,
-   * the members are up, but too slow for the timeout.
+   * Records a new term, which may extend the election timeout. With PreVote, a term begins only if a majority responds.
+   * So many terms in quick succession mean that the members are up, but too slow for the timeout.
    */
   noteTerm(): void {
     this.#calmElapsed = 0

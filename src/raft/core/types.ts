@@ -93,7 +93,7 @@ export interface Ready {
   readonly mustPersist: boolean
   /**
    * True if `hardState.commit` has passed a membership change. The driver must then finish the write before it does
-   * anything else, because a restart takes the members from the commit index on disk.
+   * anything else, because a restart derives the members from the commit index on disk.
    */
   readonly changesMembers: boolean
   readonly hardState: HardState

@@ -1,6 +1,8 @@
 import type { Entry, SnapshotMetadata } from '../core/index.js'
 import { type RaftBatch, type LogState } from './log-storage.js'
 
+/** Pure functions that apply `LogStorage` operations to a log that is held in memory. `WitnessLog` uses them. */
+
 export function applyBatch(state: LogState, batch: RaftBatch): LogState {
   const { hardState } = batch
   if (batch.snapshot !== undefined) {

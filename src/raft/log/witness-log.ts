@@ -56,8 +56,9 @@ interface Waiter {
 }
 
 /**
- * The log of a witness: its term, its vote, the membership, and entries without payloads. It is so small that each
- * write replaces the whole file. Changes that arrive during a write are batched into the next write.
+ * The Raft log of a witness, a tie-breaking member that votes but stores no cluster data. The log holds its term, its
+ * vote, the membership, and entries without payloads. It is so small that each write replaces the whole file. Changes
+ * that arrive during a write are batched into the next write.
  *
  * The file also holds the member ID, so a witness that loses the file cannot return as the same member.
  */

@@ -1,3 +1,5 @@
+/** Reads and writes the varints and length-prefixed byte strings of which Raft's wire format consists. */
+
 export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }

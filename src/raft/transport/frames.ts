@@ -3,6 +3,11 @@ import type { MemberId, Message, MessageOf } from '../core/index.js'
 import { ByteReader, ByteWriter, MalformedError, maxNumberBytes } from './bytes.js'
 import { maxEncodedBytes, readMessage, writeMessage } from './message-codec.js'
 
+/**
+ * The wire format between Raft members. Each WebSocket message is one frame, whose first byte is its kind. A connection
+ * starts with a `Hello`, and then carries either Raft messages or a single snapshot.
+ */
+
 export const transportVersion = 1
 
 /** The first frame of a connection, sent by the side that opened it. */

@@ -6,7 +6,7 @@ import type { Hello } from './frames.js'
 export interface PeerNode {
   readonly nodeId: string
   readonly isWitness: boolean
-  /** A demoted manager may only learn that its member was removed. */
+  /** Set for a former manager. Its connection is always refused, but it is told if it was removed from Raft. */
   readonly isDemoted?: boolean
 }
 

@@ -17,7 +17,10 @@ const maxPieceBytes = 256 * 1024
 /** The transfer fails if the receiver reports no progress or result for this long. */
 const stuckAfterMs = 30_000
 
-/** Ends the transfer successfully: the receiver has the whole snapshot, or does not need the rest. */
+/**
+ * Thrown to leave the send loop when the transfer has succeeded: the receiver has the whole snapshot, or does not need
+ * the rest.
+ */
 class Finished extends Error {}
 
 /**
@@ -51,6 +54,7 @@ export async function streamSnapshot(
   }
 }
 
+/** The flow control of one snapshot transfer. Waits for the receiver's progress reports and its final result. */
 class Sending {
   readonly #env: Env
   readonly #connection: PeerConnection
