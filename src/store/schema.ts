@@ -48,8 +48,8 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
     .map(formatPublishedPort)
 
 /**
- * The indexes of secrets and configs. A retired one is not indexed by name or stack. The index `state` finds it under
- * the key `retired`.
+ * The indexes of secrets and configs. A retired one, which an update has replaced, is not indexed by name or stack. The
+ * index `state` finds it under the key `retired`.
  */
 const fileIndexes = {
   name: indexBy((file: Secret | Config) => (file.isRetired ? undefined : file.spec.Name), lowerCase),
