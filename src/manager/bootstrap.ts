@@ -12,19 +12,29 @@ export interface NewCluster {
   readonly cluster: Omit<Cluster, 'version' | 'createdAtMs' | 'updatedAtMs'>
 }
 
-/** A restore or recovery, after which the store may lack the swarm's latest writes. */
+/**
+ * Describes a start from a backup, or a recovery from a lost quorum. After either, the store may lack the swarm's
+ * latest writes.
+ */
 export interface Recovery {
   readonly isFromBackup: boolean
-  /** Called once the store has recorded the loss. Until it resolves, the next start must repeat the recovery. */
+  /**
+   * Ends the recovery. Called once the store has recorded that it may be outdated. If the daemon stops before this
+   * resolves, its next start must repeat the recovery.
+   */
   readonly finish: () => Promise<void>
 }
 
-/** Runs on the first leader after a recovery, before it acts on what the store says. */
+/**
+ * Marks what the store says about volumes as unconfirmed, because it may be outdated. Runs on the first leader after a
+ * recovery, before that leader acts on the store.
+ */
 export async function completeRecovery(store: Store, { isFromBackup, finish }: Recovery): Promise<void> {
   await store.update((tx) => {
     markVolumesUnconfirmed(tx, isFromBackup)
     if (!isFromBackup) return
     markDataUnconfirmed(tx)
+    // The original swarm may still run, so the restored one makes no backups until `skep backup take-over`.
     for (const { id, backupTarget } of tx.clusters.list())
       if (backupTarget !== undefined) tx.update('clusters', id, { awaitsTakeOver: true })
   })

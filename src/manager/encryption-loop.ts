@@ -9,7 +9,11 @@ import type { Tx, View } from '../store/store.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import { listAwaitedNodes, listDataPathNodes } from './policy/encryption.js'
 
-/** Takes the swarm through the phases of `model/networks/encryption.ts` until it matches the label `skep.encrypt`. */
+/**
+ * Control loop that turns the WireGuard encryption of overlay traffic on or off, as the swarm's label `skep.encrypt`
+ * asks. All nodes first prepare, and only then switch, so that no traffic is lost. Each phase waits for the nodes to
+ * report that they have reached it. `model/networks/encryption.ts` defines the phases.
+ */
 export const createEncryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   return {
@@ -40,8 +44,8 @@ function advance(tx: Tx): EncryptionPhase | undefined {
 }
 
 /**
- * Returns the phase that the swarm should have now. A new label cancels a preparation, in which no node has changed its
- * path yet. Once nodes are switching, they finish first.
+ * Returns the phase that the swarm should have now. If the label changes back during a preparation, the preparation is
+ * cancelled, because no node has rerouted its traffic yet. Once nodes are switching, they finish first.
  */
 export function chooseNextPhase(view: Pick<View, 'clusters' | 'nodes'>): EncryptionPhase {
   const cluster = getCluster(view)

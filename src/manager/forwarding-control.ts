@@ -1,3 +1,6 @@
+// Wrappers around `Control`, the cluster's write API. Only the leader can write, so a follower forwards each call to
+// it, as a method name and JSON arguments.
+
 import type { Control, WriteArgs } from './control/interface.js'
 import type { ApiCaller } from '../model/access/access.js'
 import {
@@ -56,7 +59,7 @@ const names: Readonly<Record<keyof Control, true>> = {
 export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
-  /** Absent if skepd itself writes. */
+  /** The API user who made the request. Absent for skepd's own writes. */
   readonly caller?: ApiCaller
   /**
    * The host-local networks that the call refers to, as found on the follower's container engine. They are sent along
@@ -80,7 +83,8 @@ export function forwardingControl(
 }
 
 /**
- * Returns a `Control` that refuses a write whose method or labels need a higher cluster version than `view` has.
+ * Returns a `Control` that refuses a write if its method or labels need a feature that some manager's skepd is too old
+ * for, according to the cluster version in `view`.
  * @param mustAllow throws to refuse a write for another reason.
  */
 export function gatedControl(
@@ -138,7 +142,8 @@ function extractLabelledSpecs(
 
 /** Builds a `Control` from one function for all writes. */
 export function buildControl(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
-  // Each request builds one. V8 copies an object much faster than it adds this many members to an empty one.
+  // This runs for each request. Start from a copy of `names`, because V8 copies an object much faster than it adds this
+  // many members to an empty one.
   const control: Record<keyof Control, unknown> = { ...names }
   for (const name of Object.keys(names) as (keyof Control)[])
     control[name] = (args: unknown) => write(name, args)

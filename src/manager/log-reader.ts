@@ -48,7 +48,10 @@ export async function* readLogs(
   const { view, stopped } = host
   const starts = tail === undefined ? new Map() : computeStarts(view, selector, tail, options.follow)
   const cursors = new LogCursors({ options, starts }, (taskId) => view.tasks.get(taskId) !== undefined)
-  /** The unreachable nodes that the reader knows of. Each new leader reports them again. */
+  /**
+   * The nodes already reported to the reader as unreachable. Each new leader reports them again, so repeats are
+   * dropped.
+   */
   const away = new Set<string>()
   let heardMs = env.monotonicMs()
   let failures = 0

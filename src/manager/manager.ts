@@ -76,7 +76,7 @@ export { noLeaderError } from './leader-access.js'
 export class Manager implements ManagerContext {
   /** The write API for skepd itself, without checks or audit records. A follower forwards each write to the leader. */
   readonly control: Control
-  /** The write API and the limits of each caller of this node's API. */
+  /** Access control for API callers: gives each one a write API that checks its permissions and audits its writes. */
   readonly access: AccessControl
   /**
    * Writes directly to this manager's store, which works only on the leader. `findLocalNetwork` looks up engine networks
@@ -127,7 +127,10 @@ export class Manager implements ManagerContext {
       readonly recovery?: Recovery | undefined
       /** Forwards a write to the leader. */
       readonly forward: Forward
-      /** Throws to refuse a write. It does not see the writes that followers forward. */
+      /**
+       * Throws to refuse a write. It is called only for this manager's own requests, not for those that followers
+       * forward.
+       */
       readonly mustAllowWrite?: ((name: keyof Control) => void) | undefined
       /** Looks up a host-local network on the engine by name or ID, and returns its name if it exists. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
@@ -190,7 +193,8 @@ export class Manager implements ManagerContext {
           return this.#leader.persist(() => options.forward(write), hasNotReachedLeader)
         },
       )
-      // A follower checks too, because an older leader does not know which of its writes are new.
+      // Check the cluster version on the follower too, because a leader with an older skepd does not know the newer
+      // features that it would have to refuse.
       const gated = gatedControl(forwarding, store.view, options.mustAllowWrite)
       return this.parts.reduce((control, part) => part.wrapControl?.(control, this) ?? control, gated)
     }

@@ -1,3 +1,6 @@
+// The interface between a manager and Skep's optional features, such as backups and the reverse proxy. The core never
+// imports a feature. Instead, each feature provides a `ManagerPart` with hooks that the core calls.
+
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
@@ -20,13 +23,16 @@ import type { FetchFiles } from './transfer/volumes/move-step.js'
 import type { TryKey } from '../env/error-boundary.js'
 
 /**
- * What a feature adds to a manager. Only one feature may provide each of `readTraffic`, `siteSource`, `fetchFiles` and
- * `watchLeader`.
+ * The hooks that a feature adds to a manager. Only one feature may provide each of `readTraffic`, `siteSource`,
+ * `fetchFiles` and `watchLeader`.
  */
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
-  /** Called once for each leadership. */
+  /**
+   * Returns an extra check that helps decide whether a stack's deployment has worked. Called once per term of
+   * leadership.
+   */
   deploymentCheck?(manager: ManagerContext): DeploymentCheck
   /** The handlers of calls from nodes. */
   calls?(server: ManagerCallServer): readonly Handler[]
@@ -36,13 +42,16 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   updateWarnings?(view: View, spec: ServiceSpec): readonly string[]
   /** Asks the proxies for the traffic of these services in the last minute. */
   readTraffic?(view: View, getCallee: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
+  /** Supplies the HTTP routes and certificates that nodes need for the reverse proxy. */
   readonly siteSource?: (view: View, tryKey: TryKey) => SiteSource
+  /** Downloads the files of a restore from the backups. */
   readonly fetchFiles?: FetchFiles
+  /** Watches whether the swarm has a leader, so that users can be notified if it has none. */
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
 }
 
 export interface SiteTraffic {
-  /** By service ID. Has only sites, and only if a proxy has responded. */
+  /** By service ID. Contains only the services that the proxy serves, and only if a proxy has responded. */
   readonly sites: ReadonlyMap<string, Traffic>
   /** Why the counts of some proxies are missing. */
   readonly warnings: readonly string[]
@@ -60,7 +69,7 @@ export interface ManagerContext {
   /** Undefined if the node's host cannot be probed. */
   readonly getProbe: (nodeId: string) => HostProbe | undefined
   readonly parts: readonly ManagerPart[]
-  /** The features' parts on the worker of this node. */
+  /** The features' counterparts in this node's worker role, so that a feature can reach its own state there. */
   readonly workerParts: readonly { readonly shared?: object }[]
   managerStatus(node: Node): ReturnType<ManagerMembers['getManagerStatus']>
   readBarrier(): Promise<void>
@@ -83,9 +92,10 @@ export interface LeaderWatch {
   stop(): void
 }
 
+/** The node on which a `LeaderWatch` runs. */
 export interface WatchingNode {
   readonly nodeId: string
-  /** Whether the node's last message said that there is no leader. */
+  /** Whether this node's last notification to users said that there is no leader. */
   readonly isAnnounced: () => boolean
   /** Changes `isAnnounced` at once, and resolves when the new value is on disk. */
   readonly remember: (isAnnounced: boolean) => Promise<void>

@@ -4,7 +4,7 @@ import type { Tx, View } from '../store/store.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import { listRollbackTargets } from './policy/revisions.js'
 
-/** The loop reads the history of all services, so it handles a burst of changes at once. */
+/** A tick reads the history of all services, so wait this long to handle a burst of changes in one tick. */
 const delayMs = 1000
 
 const watchedTables: readonly TableName[] = [
@@ -16,7 +16,10 @@ const watchedTables: readonly TableName[] = [
   'volumes',
 ]
 
-/** Deletes the retired secrets and configs that nothing needs. See `Secret.isRetired`. */
+/**
+ * Control loop that deletes retired secrets and configs. An object is retired when a stack gives its name to new data.
+ * It is kept for as long as a service or a volume uses it, or a rollback could need it.
+ */
 export const createRetiredFilesLoop: LoopFactory = ({ store, newQueue }) => {
   const queue = newQueue()
   return {
@@ -45,7 +48,8 @@ function removeUnneeded(tx: Tx, kind: 'secret' | 'config'): void {
   const volumeSecrets = tx.volumes.list().flatMap(({ spec }) => spec.Secrets ?? [])
   for (const { id, spec } of tx[table].by('state', 'retired')) {
     if (tx.services.countBy(kind, id) > 0 || volumeSecrets.some(({ Secret }) => Secret === id)) continue
-    // A user who removes a secret expects its earlier values to go too.
+    // If no object has the name any longer, a user has removed it. Its earlier values then go too, even if a rollback
+    // could use them.
     const nameExists = tx[table].countBy('name', spec.Name.toLowerCase()) > 0
     if (nameExists && neededForRollback.has(id)) continue
     tx.remove(table, id)

@@ -8,7 +8,10 @@ import {
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import type { Tx } from '../store/store.js'
 
-/** Raises the cluster version to the highest one that all managers support. */
+/**
+ * Control loop that raises the cluster version to the highest one that all managers support. New features stay off
+ * until the cluster version allows them, so that managers can be upgraded one by one.
+ */
 export const createVersionLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   return {

@@ -1,3 +1,6 @@
+// The leader's half of access control: it wraps each API write in a permission check and an audit record. Users have
+// the role `admin`, `deploy` or `view`. A deployer (role `deploy`) may change only the stacks that were assigned to it.
+
 import type { Env } from '../../env/env.js'
 import type { ApiCaller } from '../../model/access/access.js'
 import { addAuditRecord, type AuditEntry } from '../../store/audit.js'
@@ -39,7 +42,8 @@ export function authorizingControl(
     let isRecorded = false
     const record = (tx: Tx) => {
       const begun = findBegunAttempt(tx)
-      // The receipt lets a repeated request find the result of the first one.
+      // The audit record doubles as a receipt: a retry with the same `Idempotency-Key` finds the first request's result
+      // there.
       const receipt = request && { request: { ...request, ...(begun && { deploymentId: begun.id }) } }
       if (entry !== undefined) addAuditRecord(env, tx, caller, { ...entry, ...receipt })
       isRecorded = true
@@ -52,7 +56,8 @@ export function authorizingControl(
           tx.visibility = getUserVisibility(user)
           tx.byDeployer = true
         }
-        // This catches a request that has raced with the first one. Sent again, it is handled as a repeat.
+        // Two requests with the same key were in flight together, and the other one came first. When the client retries
+        // this one, it gets the other's result.
         if (request !== undefined && tx.audit.get(request.id) !== undefined)
           throw new SwarmError(
             'Unavailable',

@@ -1,3 +1,6 @@
+// Checks a transaction on the leader, after the write has run and before it commits. A deployer is a user who may
+// change only its own stacks. Anything outside them, such as a published port, needs a grant from an administrator.
+
 import { groupBy } from '../../env/group-by.js'
 import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
@@ -23,8 +26,8 @@ export interface UserWrite {
 }
 
 /**
- * Checks everything that a deployer's transaction has changed, whichever write has done it. It sees the resulting
- * objects, with their defaults and IDs, and after a rollback.
+ * Checks every object that a deployer's transaction has changed. It looks at the resulting objects instead of the
+ * request, so one check covers all API calls, including defaults, resolved IDs and the spec that a rollback restores.
  * @throws {SwarmError} PermissionDenied, which undoes the transaction.
  */
 export function checkChanges(write: UserWrite): void {
@@ -39,13 +42,15 @@ export function checkChanges(write: UserWrite): void {
     if (before === undefined || after === undefined) continue
     if (hasLoginOfOthers(before, after, sentLogins))
       tx.update('services', after.id, { registryAuth: undefined })
-    // A rollback can restore an administrator's spec, whose volumes and image no node would check.
+    // A rollback can restore an administrator's spec, which lacks `confinedLabel`. Add the label, because nodes check a
+    // task's volumes and image only if the label is present.
     if (after.spec !== before.spec && after.spec.Labels?.[confinedLabel] === undefined)
       tx.update('services', after.id, { spec: confined(after.spec) })
   }
   for (const stack of user.stacks) checkTasks(write, stack, changes)
 }
 
+/** Refuses the transaction if it takes the stack beyond its quota of tasks. */
 function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Change[]): void {
   // A transaction may change one service several times.
   const ofServices = changes.filter((change) => change.table === 'services')
@@ -72,7 +77,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'networks':
     case 'secrets':
     case 'configs':
-      // The first site creates the proxy network.
+      // The shared proxy network is created automatically with the first site (a service with the label `skep.http`).
       if (change.id === proxyNetwork.id && write.tx.services.countBy('network', change.id) > 0) return true
       checkObject(write, kinds[change.table], change.before, change.after)
       return true
@@ -81,7 +86,8 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'stacks':
       return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
     case 'localVolumes': {
-      // A deployer may change only an existing record, and remove only its own replicas from it.
+      // These records say which replicas (`users`) have their data in a local volume. A deployer may not create a
+      // record, and may remove only its own replicas from one.
       if (change.before === undefined) return false
       const removed = change.before.users.filter((name) => !change.after?.users.includes(name))
       return removed.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name)))
@@ -142,14 +148,16 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
     for (const spec of listStoredSpecs(after)) mustOwnService(user, tx, spec)
   }
   checkObject(write, 'service', before, after)
-  // A one-off task gets the registry login and the grants of its service.
+  // A one-off task (`skep run`) inherits the registry login and the grants of its origin service, so the deployer must
+  // own that service too.
   const origin = findOriginService(tx, after.spec)
   if (origin !== undefined) mustOwnService(user, tx, origin.spec)
 }
 
 /**
- * A service keeps its registry login through updates. With another image, a deployer could send an administrator's login
- * to its own registry, or pull the private images of others. So a stored login stays only with its repository.
+ * Whether the update would use a stored registry login for another image repository. A service keeps its login through
+ * updates, so by changing the image, a deployer could send an administrator's login to its own registry, or pull the
+ * private images of others.
  */
 function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly unknown[]): boolean {
   if (after.registryAuth === undefined || sentLogins.includes(after.registryAuth)) return false
@@ -161,7 +169,11 @@ function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly 
   )
 }
 
-/** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes another stack's user could reach. */
+/**
+ * Checks that a stack to which an administrator adds services cannot be confused with a stack that has users. Volumes
+ * belong to a stack by their name prefix, so the users of `shop` could reach the volumes of `shop_eu`.
+ * @throws {SwarmError} FailedPrecondition.
+ */
 export function checkNewStacks(tx: Tx): void {
   if (tx.users.size === 0) return
   for (const change of tx.changes) {

@@ -83,13 +83,16 @@ function listDetails(given: Names): readonly string[] {
   return details
 }
 
-/** In a deployment, `stack` is the stack's content. In other writes, it is its name. */
+/**
+ * Returns the argument `stack` if it is a stack's name. In `deployStack`, that argument is the stack's content instead.
+ */
 function getStackArgument({ stack }: Names): string | undefined {
   return typeof stack === 'string' ? stack : undefined
 }
 
 /**
- * Returns the stack whose users may read the audit record. @param object the spec of the object that the write names.
+ * Returns the stack whose users may read the audit record.
+ * @param object the spec of the object that the write names.
  */
 function findOwningStack(
   view: View,
@@ -99,7 +102,7 @@ function findOwningStack(
 ): string | undefined {
   const { name, replica } = given
   if (write.endsWith('Stack')) return name
-  // The name of a backup is that of a stack or of a service.
+  // The `name` in `startBackup` refers to either a stack or a service.
   if (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0) return name
   const stack = getStackArgument(given)
   if (stack !== undefined) return stack

@@ -1,3 +1,7 @@
+// The entry point of access control, used by the API routes of every manager. An administrator may do everything, a
+// viewer may only read, and a deployer may change only its own stacks. Writes and refused requests go into the audit
+// log, which is part of the Raft store.
+
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { memoize } from '../../env/memoize.js'
@@ -21,7 +25,7 @@ export { authorizingControl } from './authorize.js'
 /** The rights of a viewer or deployer. */
 export interface Restriction {
   readonly user: User
-  /** The store without other stacks. */
+  /** The store, filtered to the objects that this user may see. */
   readonly view: View
   readonly seesLocalVolume: (name: string) => boolean
   readonly seesEvent: (event: SwarmEvent) => boolean
@@ -32,7 +36,10 @@ export interface Restriction {
   readonly mustAllowExec: (task: Task) => void
 }
 
-/** How many refusals and failures of one credential get their own Raft write. The others share one every `sumUpMs`. */
+/**
+ * Limits how often the refused or failed requests of one credential get an audit record, because each record is a Raft
+ * write. Requests beyond the limit are only counted, and summed up in one record after `sumUpMs`.
+ */
 const refusalBudget = { perSecond: 0.1, burst: 50 }
 const sumUpMs = 10_000
 
@@ -53,7 +60,10 @@ export class AccessControl {
     this.#controlOf = memoize(controlAs)
   }
 
-  /** Reads this manager's copy of the store, which may be behind. False for a credential that was removed. */
+  /**
+   * Whether the caller is an administrator, according to this manager's copy of the store, which may be stale. A caller
+   * without a `fingerprint` has access to the host itself, and always is one. False for a credential that was removed.
+   */
   isAdministrator({ name, fingerprint }: ApiCaller): boolean {
     const user = this.#view.users.get(name)
     return fingerprint === undefined || (user?.fingerprint === fingerprint && user.role === 'admin')
@@ -68,7 +78,9 @@ export class AccessControl {
     return user === undefined || user.role === 'admin' ? undefined : getRestriction(user, this.#view)
   }
 
-  /** Returns the write API of a caller. It records the writes that fail, too. */
+  /**
+   * Returns the write API for a caller. The leader audits successful writes, and this wrapper audits the failed ones.
+   */
   readonly controlAs = memoize((caller: ApiCaller): Control =>
     buildControl(async (name, args) => {
       const write = getWrite(this.#controlOf(caller), name)
@@ -86,12 +98,15 @@ export class AccessControl {
     }),
   )
 
-  /** Records a request that is not a write of `Control`, such as an exec. */
+  /** Adds an audit record for a request that is not a write of `Control`, such as an exec. */
   note(caller: ApiCaller, entry: AuditEntry): Promise<void> {
     return this.#controlOf(caller).noteRequest(entry)
   }
 
-  /** Like `note`, but limits the writes for refusals and failures. Logs a record that it cannot store. Never rejects. */
+  /**
+   * Like `note`, but rate-limits the records of refusals and failures. If a record cannot be stored, it goes to the
+   * daemon's log instead. Never rejects.
+   */
   async tryToNote(caller: ApiCaller, entry: AuditEntry): Promise<void> {
     const store = (entry: AuditEntry) =>
       this.note(caller, entry).catch((error: unknown) =>
@@ -117,7 +132,8 @@ export class AccessControl {
   noteFailure(caller: ApiCaller, attempt: AuditAttempt, error: unknown): Promise<void> {
     const stack = this.#chooseAuditStack(caller, attempt)
     return this.tryToNote(caller, {
-      // A revoked credential shares the audit log of its replacement. One fixed action keeps it from flooding that log.
+      // A revoked credential has the same user name as its replacement. Its requests all get the same action, so that
+      // they cannot flood that user's audit log.
       action: hasCode(error, 'Unauthenticated') ? 'any request' : auditText(attempt.action),
       ...(stack !== undefined && { stack: auditText(stack) }),
       ...toAuditOutcome(error),
@@ -125,7 +141,8 @@ export class AccessControl {
   }
 
   /**
-   * A failed attempt may name any stack. But a stack's users can read its records, so only the caller's own count.
+   * Chooses the stack under which a failed request is recorded. The request may name any stack, and that stack's users
+   * would read the record. So a restricted user's failures are recorded only under its own stacks.
    */
   #chooseAuditStack(caller: ApiCaller, attempt: AuditAttempt): string | undefined {
     if (caller.fingerprint === undefined) return attempt.stack

@@ -1,3 +1,6 @@
+// Works out which grants `skep user add` should offer when an existing stack gets a deployer (a user who may change
+// only that stack). A grant, such as `port=443`, lets the stack use something outside it.
+
 import { listGrantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
@@ -15,8 +18,8 @@ const isOffered = (grant: string) =>
   listGrantsOfKind([grant], 'mount').every((mount) => harmlessPath.test(parseMountGrant(mount).path))
 
 /**
- * Returns the grants that a deployer needs to manage an existing stack, and the settings that still leave a service to
- * administrators.
+ * Returns the grants that a deployer needs to manage an existing stack. Also returns the `obstacles`: settings that
+ * those grants do not cover, so that only an administrator can change the affected services.
  */
 export function stackNeeds(view: View, stack: string) {
   const judge = (assumed: readonly string[]) => {

@@ -20,12 +20,15 @@ import { restrictedView } from './restricted-view.js'
 import { maxViolations } from '../deployer-rules/rule.js'
 import { withoutAutomaticNames } from '../deployer-rules/spec-rules.js'
 
+/** For each write that a deployer may call: a function that checks its arguments, and returns those to forward. */
 type Confiners = { readonly [Name in keyof Control]?: (args: WriteArgs<Name>) => WriteArgs<Name> }
 
 /**
- * Prepares a deployer's write on the manager that receives it. It resolves names among the objects that the user sees,
- * and refuses a spec before anything looks up what the spec names. So no error tells what other stacks have. The leader
- * checks the result again, in `changes.ts`.
+ * Checks and rewrites the arguments of a write by a deployer (a user who may change only its own stacks). It runs on
+ * the manager that receives the request, and the leader checks the result again in `changes.ts`.
+ *
+ * Names are resolved only among the objects that the user sees, and a forbidden spec is refused before its references
+ * are looked up. So no error message reveals what other stacks contain.
  * @throws {SwarmError} PermissionDenied, also for a write that is not listed here; NotFound.
  */
 export function confineRequest(user: User, whole: View, name: keyof Control, args: unknown): unknown {
@@ -76,7 +79,7 @@ function createConfiners(user: User, whole: View): Confiners {
     runJob: (args) => ({ ...args, id: ownServiceId(args.id) }),
     operateService: (args) => ({ ...args, id: ownServiceId(args.id) }),
     operateStack(args) {
-      // A restart changes only tasks, so the leader's check would not see whose services they are.
+      // Check ownership here. A restart changes only tasks, so the leader's check of changed services would not run.
       const stack = mustDeploy(user, 'stack', args.name, args.name)
       for (const { spec } of view.services.by('stack', stack)) mustOwnService(user, view, spec)
       return args
@@ -121,7 +124,8 @@ function createConfiners(user: User, whole: View): Confiners {
         }
       }
       for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
-      // An administrator's service keeps its automatic names, which `findStoredViolations` ignores too.
+      // The spec of an administrator's service still has the DNS names that clients add automatically. Judge the spec
+      // without them, as `findStoredViolations` does.
       for (const { spec, tolerated } of services)
         judge('service', withoutAutomaticNames(spec, buildScope('service', spec, declared)), tolerated)
       mustHaveNoViolation(user, name, violations)
@@ -131,8 +135,9 @@ function createConfiners(user: User, whole: View): Confiners {
 }
 
 /**
- * Finds the stack's service with this name, if it has settings that only an administrator may give it. A deployment may
- * repeat these. The leader refuses it unless the whole spec stays as it is.
+ * Finds the stack's service with this name, if it has settings that only an administrator may set, such as a bind
+ * mount. A deployer's Compose file may still contain that service, so these violations are tolerated here. The leader
+ * refuses the deployment if it changes the service's spec in any way.
  */
 function findAdministratorsService(view: View, stack: string, { Name }: ServiceSpec) {
   const { spec } = view.services.by('stack', stack).find((service) => service.spec.Name === Name) ?? {}

@@ -1,3 +1,7 @@
+// Filters the store for users who are not administrators. A deployer sees only its own stacks, and the objects that an
+// administrator has granted to them. A viewer may be limited to some stacks too, and never sees values that could be
+// passwords.
+
 import { memoize } from '../../env/memoize.js'
 import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
@@ -28,11 +32,14 @@ export function seesName(view: View, user: User, kind: GrantKind | undefined, na
   )
 }
 
-/** An event has no labels, and its object may be gone. So only a name of the stack shows that it is the user's. */
+/**
+ * Whether a user sees an event. An event has no labels, and its object may be gone, so the object's name must start
+ * with one of the user's stacks.
+ */
 export function seesEvent(view: View, user: User, { type, id, attributes }: SwarmEvent): boolean {
   if (type === 'node') return true
   if (!seesName(view, user, undefined, attributes['service.name'] ?? attributes['name'] ?? '')) return false
-  // If the object still exists, its labels decide. A task's event goes by its service.
+  // If the object still exists, its labels decide. For a task's event, the labels of its service decide.
   const table = type === 'task' ? 'services' : (`${type}s` as const)
   const objectId = type === 'task' ? (attributes['service'] ?? '') : id
   if (view[table].get(objectId) === undefined) return true
@@ -115,7 +122,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
       const isVisible = users.length > 0 || seesName(view, user, 'volume', copy.source)
       return isVisible ? { ...copy, users, mountedBy } : undefined
     }),
-    // An error may name the target, and quote the output of a command.
+    // Hide the errors of restores: they may name the backup target, or quote the output of a command.
     volumeMoves: table(view.volumeMoves, (move) => {
       if (!move.volumes.every(isNamed)) return undefined
       if (move.recovery?.obstacle) return { ...move, recovery: { ...move.recovery, obstacle: hidden } }
@@ -127,7 +134,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
       return {
         ...job,
         ...(failure && { failure: { ...failure, error: hidden } }),
-        // A node may be unfit because of another stack's task.
+        // The reason why a node is unfit may mention another stack's task.
         ...(unfitNodes && {
           unfitNodes: Object.fromEntries(Object.keys(unfitNodes).map((id) => [id, hidden])),
         }),
@@ -165,7 +172,11 @@ export const restrictedView = memoize((user: User, view: View): View => {
   }
 })
 
-/** @param grantsOf returns a value that changes with the grants, on which `show` depends. */
+/**
+ * Wraps a table, so that every read passes its objects through `show`.
+ * @param grantsOf returns an object whose identity changes whenever grants change. It is part of the cache key, because
+ * the result of `show` depends on the grants.
+ */
 function filterTable<T extends Meta, I extends string>(
   source: ReadTable<T, I>,
   show: Show<T>,
@@ -196,7 +207,7 @@ function redactService(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
   return { ...spec, TaskTemplate: redactTask(spec.TaskTemplate ?? {}) }
 }
 
-/** Hides the values that often are passwords: variables, and the options of drivers. */
+/** Hides the values that often are passwords: environment variables, and the options of drivers. */
 const redactTask = memoize(({ ContainerSpec: container, LogDriver, ...task }: TaskSpec): TaskSpec => {
   const { Env, Mounts } = container ?? {}
   return {

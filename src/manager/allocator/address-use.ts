@@ -51,7 +51,10 @@ export function countAddressUse(view: AddressView, network: Network): readonly S
   return uses
 }
 
-/** Returns the networks that are low on addresses, for `docker info`. A cheap estimate rules out most first. */
+/**
+ * Returns the networks that are low on addresses, for `docker info`. A cheap upper bound rules out most networks before
+ * their addresses are counted.
+ */
 export function listNetworksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
     let smallestSize = Infinity

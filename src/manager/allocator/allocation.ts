@@ -88,7 +88,10 @@ export class Allocation {
     if (held.length > 0) this.#held.set(id, held)
   }
 
-  /** Continues where the last leader stopped, if the network records that. Restore the tasks first. */
+  /**
+   * Resumes allocation after the last address that the previous leader assigned, if the network records that address.
+   * Restore the tasks first.
+   */
   restoreCursor({ id, lastAddress }: Network): void {
     if (lastAddress !== undefined) this.#networks.continueAfter(id, lastAddress)
   }
@@ -105,8 +108,8 @@ export class Allocation {
   }
 
   /**
-   * Allocates the VIPs and ports that a service's spec requires. The service keeps those that it still needs, and the
-   * VIPs of its earlier releases.
+   * Allocates the VIPs and ports that a service's spec requires. The service keeps those that it still needs. It also
+   * keeps the VIPs of its earlier releases (versions of the spec), whose tasks may still run during an update.
    * @returns the endpoint; the same object as before if nothing changes.
    * @throws {AllocationError} without changing the allocation.
    * Behaviour: moby/swarmkit manager/allocator/network.go, allocateService.
@@ -149,6 +152,7 @@ export class Allocation {
     return (spec.EndpointSpec?.Ports ?? []).flatMap((port) => this.#ports.getOwner(port) ?? [])
   }
 
+  /** Reserves exactly these ports for the service, and frees its other ports. */
   keepPorts(serviceId: string, ports: Endpoint['ports']): void {
     this.#ports.free(serviceId)
     this.#ports.restore(serviceId, ports)
@@ -303,7 +307,7 @@ export function endpointWith(
   return [endpoint, ...earlierEndpoints].find((allocated) => isDeepStrictEqual(allocated?.spec, spec))
 }
 
-/** Returns the endpoint of a new task's own release. */
+/** Returns the endpoint for a new task. During an update, the task may belong to an earlier spec with other ports. */
 export function getEndpoint(task: NewObject<Task>, service: Service | undefined): Endpoint | undefined {
   return service && (endpointWith(service, task.endpoint?.spec) ?? service.endpoint)
 }

@@ -90,6 +90,10 @@ class Allocator implements Loop {
     }
   }
 
+  /**
+   * The `complete…` hooks run inside the transaction that creates an object, so that most objects are stored with their
+   * addresses at once. If a hook cannot allocate, it returns the object unchanged, and a later tick handles it.
+   */
   completeService(tx: Tx, service: NewObject<Service>): NewObject<Service> {
     if (!this.#canAllocate('services')) return service
     return tryComplete(service, () => {
@@ -110,6 +114,7 @@ class Allocator implements Loop {
     return tryComplete(node, () => ({ ...node, index: this.#allocation.allocateNode(node.id) }))
   }
 
+  /** Frees what a `complete…` hook has allocated for an object that was not stored after all. */
   discarded(id: string): void {
     this.#allocation.removeNode(id)
     this.#allocation.freeTask(id)
@@ -289,7 +294,8 @@ class Allocator implements Loop {
       const write = (tx: Tx) => {
         for (const id of kind === 'networks' ? ingressFirst(tx, batch) : batch) {
           this.#waiting[kind].delete(id)
-          // `Allocation` undoes a call that throws, so the transaction can go on, and needs no restart.
+          // `Allocation` rolls back its own state when a call throws. So the transaction can continue with the next
+          // object, and the allocator need not reload from the store.
           queue.errors.tryKey(id, () => this.#allocate(tx, kind, id))
         }
         this.#retryFreed()
@@ -383,6 +389,7 @@ class Allocator implements Loop {
     if (service === undefined) return
     const before = service.endpoint
     const endpoint = this.#allocation.allocateService(tx, service)
+    // Keep the endpoints of earlier specs, because new tasks may still be created from those specs during an update.
     const earlier = listEarlierReleases(service)
       .flatMap(({ spec }) => endpointWith(service, spec.EndpointSpec) ?? [])
       .filter(({ spec }) => !isDeepStrictEqual(spec, endpoint.spec))
@@ -407,7 +414,8 @@ class Allocator implements Loop {
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
     const reason = service && this.#findAllocationError(service.id)
-    // A task of an earlier release is not blocked when the newest spec cannot be allocated.
+    // If the service's newest spec cannot be allocated, only the tasks of that spec wait. Tasks of an earlier spec go
+    // on.
     if (service !== undefined && reason !== undefined && getRelease(service, task) === service)
       throw new AllocationError(reason, service.id)
     tx.update('tasks', task.id, this.#grant(tx, task, service))
@@ -419,6 +427,7 @@ class Allocator implements Loop {
    */
   #grant(tx: Tx, task: NewObject<Task>, service: Service | undefined) {
     const networks = this.#allocation.allocateTask(tx, task, service)
+    // The proxy network records its last address, so that a new leader does not reuse a freed address early.
     const lastAddress = networks.find(({ networkId }) => networkId === proxyNetwork.id)?.addresses[0]
     if (lastAddress !== undefined) tx.update('networks', proxyNetwork.id, { lastAddress })
     const endpoint = getEndpoint(task, service)

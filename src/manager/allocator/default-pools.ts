@@ -15,10 +15,17 @@ export type DefaultPools = Readonly<
   >
 >
 
-/** Follows Docker's default pool, for hosts that route all of that. It is private, and Docker gives it to no bridge. */
+/**
+ * The fallback after Docker's default pool, for hosts that already have routes to all of that pool. The range is
+ * private, and Docker does not use it for bridge networks.
+ */
 const sparePool = '172.16.0.0/16'
 
-/** @param nodes new subnets avoid their routes, because containers could not reach the addresses there. */
+/**
+ * Returns the cluster's address pools for networks that specify no subnet.
+ * @param nodes new subnets avoid the ranges that these nodes have routes to, because containers could no longer reach
+ * those ranges.
+ */
 export function getDefaultPools(
   cluster: Pick<Cluster, 'id' | 'defaultAddressPools' | 'subnetSize'> | undefined,
   nodes: readonly Pick<Node, 'dataPath'>[] = [],

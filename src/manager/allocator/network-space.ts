@@ -37,6 +37,7 @@ export class AllocationError extends Error {
   }
 }
 
+/** The resources that one network holds. */
 interface Space {
   readonly name: string
   readonly reserved: readonly IpSubnet[]
@@ -195,6 +196,7 @@ export class NetworkSpaces {
     reserved: IpSubnet[],
   ): IpSubnet {
     const requested = parseIpSubnet(config.Subnet ?? '')
+    // A subnet such as `0.0.0.0/24` asks for any subnet of that size.
     if (requested === undefined || requested.base === 0n) {
       const { pools, prefixLength, routed } = defaults[family]
       const subnet = this.#subnets.next(pools, requested?.prefixLength ?? prefixLength, routed)
@@ -213,7 +215,10 @@ export class NetworkSpaces {
     return requested
   }
 
-  /** Takes all the IDs that the user has chosen, or one from Skep's own range. @throws {AllocationError} and takes none. */
+  /**
+   * Reserves all the VXLAN IDs that the user has chosen, or else one from Skep's own range.
+   * @throws {AllocationError} without reserving any.
+   */
   #takeVxlanIds(network: Network): readonly number[] {
     const chosen = parseVxlanIds(network.spec.Options)
     for (const [at, id] of chosen.entries()) {

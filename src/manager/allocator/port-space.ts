@@ -43,7 +43,8 @@ export class PortSpace {
     const kept = requested.length === current.length ? current : []
     const had = this.#portsByService.get(serviceId) ?? []
     this.free(serviceId)
-    // Requested numbers go first, and then those that the service had, so that no new number takes their place.
+    // Reserve the explicitly requested numbers first, then those that the service had before, and only then pick new
+    // numbers. Otherwise a new number could take one that another of these ports needs.
     for (const port of requested) this.#take(port)
     const ports = requested
       .map((port) => (lacksNumber(port) ? this.#withFormerNumber(port, kept) : port))

@@ -79,6 +79,8 @@ export class CaServer {
     const newNodeId = newId(this.#env)
     const seen = requireCluster(this.#store.view)
     const external = this.#externalCa(seen)
+    // A transaction cannot wait for the network. So identify the requester once now, for the reachability check and the
+    // external CA, and again inside the transaction.
     const planned = identifyRequester(this.#store.view, args, peer, newNodeId)
     if (planned.isNew && planned.role === 'manager' && args.advertiseAddr !== undefined)
       await requireReachable(this.#whyUnreachable, 'this node', args.advertiseAddr)

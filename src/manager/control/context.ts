@@ -25,13 +25,13 @@ export interface ControlContext {
   readonly credentials?: () => NodeCredentials
 }
 
-/** What a feature adds to the writes. */
+/** The hooks by which an optional feature, such as backups, extends the write API. */
 export interface ControlPart extends KeyPart {
   /** Implements the methods of `Control` that the core only declares. */
   writes?(context: ControlContext): Partial<Control>
   /**
-   * Checks a service that the transaction has written, and may create objects that it needs. A deployment writes all its
-   * services first, because a claim such as a route may move from one to another.
+   * Checks a service that the transaction has written, and may create objects that it needs. A deployment writes all
+   * its services before it calls this hook, because an HTTP route may move from one service to another.
    * @param before the service's spec before the transaction. Undefined for a new service.
    * @throws {SwarmError} to refuse the whole transaction.
    */

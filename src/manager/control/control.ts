@@ -90,7 +90,7 @@ export function createControl(
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
-  // Features add their writes, in place of `lacksFeature`.
+  // Optional features (`parts`) replace the `lacksFeature` stubs above with their own implementations.
   for (const part of context.parts) Object.assign(core, part.writes?.(context))
   return core
 }

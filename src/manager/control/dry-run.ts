@@ -3,7 +3,10 @@ import type { ControlContext } from './context.js'
 import { computeEffects } from './effects.js'
 import type { Preview } from './interface.js'
 
-/** Runs a transaction, and returns its result. A dry run makes all the same checks, adds the effects, and rolls it back. */
+/**
+ * Runs a transaction, and returns its result. A dry run executes the same write with the same checks, adds the
+ * predicted effects on running services to the result, and then rolls the transaction back.
+ */
 export async function writeOrPreview<T extends object>(
   { env, store, checkDryRun }: ControlContext,
   isDryRun: boolean | undefined,
@@ -16,6 +19,7 @@ export async function writeOrPreview<T extends object>(
       if (!isDryRun) return { result }
       checkDryRun?.()
       preview = { ...result, effects: computeEffects(env, tx) }
+      // Throwing rolls the transaction back. The `catch` below returns the preview.
       throw new Error('dry run')
     })
     return written.result

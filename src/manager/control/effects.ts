@@ -1,4 +1,6 @@
-// Predicts from a dry run how a write would affect the services, their clients and their data.
+// Predicts what a write would do to running services, for the preview that a dry run shows: how many tasks restart,
+// which URLs and ports go down, and which data is kept or lost. The write has already run in `tx`, which is rolled back
+// afterwards.
 import type { Env } from '../../env/env.js'
 import { byText } from '../../env/order.js'
 import { isDisruptive, isDown, type ServiceEffect } from '../../model/stacks/effects.js'
@@ -31,10 +33,12 @@ interface Transition {
 
 const idle: Forecast = { started: 0, restarted: 0, stopped: 0, downtime: 'none' }
 
-/** Returns the effects of all that `tx` has written. A new service has none, because nothing relies on it yet. */
+/**
+ * Returns the effects of the transaction, by service. A new service is not listed, because nothing relies on it yet.
+ */
 export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
   const transitions = findTransitions(tx)
-  // A site or a port may move to another service.
+  // Collect the URLs and ports that are still served after the write, because they may move to another service.
   const served = new Set<string>()
   for (const { after } of transitions.values()) {
     if (!runs(after)) continue
@@ -76,7 +80,10 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
   return effects.sort(byText(({ serviceName }) => serviceName))
 }
 
-/** Finds the services that a transaction has changed, or whose tasks it has, by their IDs. */
+/**
+ * Returns the services that the transaction affects, by ID: those that it changed, those whose tasks it changed, and
+ * those that its deployment will prune.
+ */
 function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
   const former = new Map<string, Service | undefined>()
   for (const { table, id, before } of tx.changes)
@@ -89,14 +96,14 @@ function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
   function getFinalState(id: string): Service | undefined {
     const service = pruned.includes(id) ? undefined : tx.services.get(id)
     if (service === undefined || attempt === undefined) return service
-    // A deployment that works ends the wait for its dependencies.
+    // Assume that the deployment succeeds, so the service no longer waits for its `depends_on` conditions.
     const { waitsFor: _, ...released } = service
     return released
   }
   return new Map([...former].map(([id, before]) => [id, { before, after: getFinalState(id) }]))
 }
 
-/** Returns the run of a deployment that the transaction has begun, if any. */
+/** Returns the stack deployment that the transaction has started, if any. */
 export function findBegunAttempt(tx: Tx): Attempt | undefined {
   let begun: Attempt | undefined
   for (const { table, after } of tx.changes) {
@@ -145,6 +152,7 @@ function buildSuccessor(env: Env, service: Service, old: Task): Task {
   }
 }
 
+/** Returns the URLs and published ports by which clients reach the service. */
 function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
   const addresses = parseRoutes(Labels).map((route) => formatSiteUrl(route, Labels))
   for (const port of EndpointSpec?.Ports ?? []) {
@@ -155,7 +163,11 @@ function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly st
 
 const getMounts = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
 
-/** Sorts the container paths of a service's data by what the change does to them. */
+/**
+ * Classifies the container paths that hold a service's data, by what the change does to them: `kept` survives the end
+ * of its tasks, `left` stays on disk but is no longer mounted, `lost` is an anonymous volume that is not carried over,
+ * and `shared` would get several writers.
+ */
 function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, forecast: Forecast) {
   const endsTasks = forecast.restarted + forecast.stopped > 0
   const keptData: string[] = []
@@ -182,7 +194,7 @@ function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, 
     if (getsMoreReplicas && isSameData(identify(mount, 1), identify(mount, 2))) sharedData.push(Target)
   }
 
-  // A stopped service has no task to end, but its next ones may still lose the anonymous volumes.
+  // A stopped service has no running task, but its next tasks may still start without its anonymous volumes.
   if (endsTasks || (before.isStopped && !mustComplete(tx, before))) {
     for (const target of listAnonymousTargets(before.spec, tx.tasks.by('service', before.id))) {
       if (!keepsAnonymousVolume(before, after, target)) lostData.push(target)
@@ -196,6 +208,6 @@ function keepsAnonymousVolume(before: Service, after: Service | undefined, targe
   if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate)) return false
   const replicas = getReplicaCount(before.spec)
   if (getReplicaCount(after.spec) >= replicas) return true
-  // Scaling down removes the volumes, except the known data of a single replica.
+  // Scaling down removes anonymous volumes, unless the service has one replica and the volume is known to hold data.
   return replicas === 1 && isKnownData(after, target)
 }

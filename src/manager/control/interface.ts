@@ -36,7 +36,7 @@ export interface StackSpec {
   readonly composeServices?: readonly ComposeService[]
   readonly sources?: readonly StackSource[]
   readonly dataNodes?: readonly DataNode[]
-  /** The names of further services that belong to the stack, and stay as they are. */
+  /** The names of other services of the stack, which this deployment neither updates nor prunes. */
   readonly untouched?: readonly string[]
 }
 
@@ -52,7 +52,10 @@ interface Operation {
   readonly dryRun?: boolean
 }
 
-/** The result of a write that has `dryRun`. Only a dry run has effects. */
+/**
+ * The result of a write that supports `dryRun`. Only a dry run returns `effects`, which predict how running services
+ * would be affected.
+ */
 export interface Preview {
   readonly effects?: readonly ServiceEffect[]
 }
@@ -92,7 +95,7 @@ export interface StackChange {
  *   InvalidArgument if several objects match.
  * - A `version` argument is the object's `Version.Index` that the client read. If the spec has changed since then,
  *   the call throws Unknown (`update out of sequence`).
- * - A write with a `request` commits at most once. A second one throws Unavailable.
+ * - A write with a `request` (an idempotency key) commits at most once. A repeat throws Unavailable.
  *
  * Errors are `SwarmError`s with Docker's texts. On a manager, every method can also throw Unknown (no leader, or
  * leadership lost), DeadlineExceeded or Unavailable; the write may then still have been committed. It throws
@@ -161,8 +164,8 @@ export interface Control {
    */
   runJob(args: { readonly id: string; readonly replace?: boolean }): Promise<{ readonly iteration: number }>
   /**
-   * Stops, starts or restarts a service, and keeps its spec. A start includes the services that it requires, and a
-   * restart those that depend on it with `restart`. Docker has no such call.
+   * Stops, starts or restarts a service without changing its spec. A start also starts the service's required
+   * dependencies. A restart also restarts the services that depend on it with `restart: true`. Docker has no such call.
    * @throws {SwarmError} FailedPrecondition for the restart of a job.
    */
   operateService(args: Operation & { readonly id: string }): Promise<Preview>
@@ -308,7 +311,10 @@ export interface Control {
     readonly message?: string
     /** See `Deployment.model`. */
     readonly model?: string | undefined
-    /** The number of the deployment that `stack` comes from. Sites then keep their current protection. */
+    /**
+     * In a rollback: the number of the deployment that `stack` comes from. Services then keep their current HTTP access
+     * restrictions, so that a rollback never admits more clients.
+     */
     readonly rollbackTo?: number | undefined
     /** The ID of the deployment that a rollback undoes. */
     readonly rollbackFrom?: string | undefined
@@ -353,9 +359,9 @@ export interface Control {
    */
   cancelVolumeMove(args: { readonly ref: string }): Promise<{ readonly id: string }>
   /**
-   * Makes the copy of a local volume on one node the right one, as it is. `name` is a bind-mounted path if it starts with
-   * `/`. The replicas that left this copy return to it. If none did, those of the only other copy switch to it. No data
-   * is deleted. Docker has no such call.
+   * Chooses the copy of a local volume on one node as the one to use, without transferring any files. `name` is a
+   * bind-mounted path if it starts with `/`. The replicas that used this copy earlier return to it. If there are none,
+   * the replicas of the only other copy switch to it. No data is deleted. Docker has no such call.
    * @returns the nodes whose copies the replicas leave, and since when the chosen copy was out of date (Unix ms).
    * @throws {SwarmError} NotFound for an unknown node; AlreadyExists while the volume is being moved; FailedPrecondition
    *   if the copy is empty or belongs to another replica, or if `from` is needed.
@@ -380,9 +386,9 @@ export interface Control {
   /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
   /**
-   * Sets the target of backups, and requests one of the swarm. Without `target`, ends all backups. The caller must have
-   * tried the target. `isEmpty` says whether it has no backups. It is undefined if the swarm was just restored from it.
-   * `takesOver` lets a restored swarm write to it.
+   * Sets where backups are stored, and requests a backup of the swarm's state. Without `target`, turns backups off. The
+   * caller must have tested the target. `isEmpty` says whether the target holds no backups yet, and is undefined if the
+   * swarm was just restored from it. `takesOver` lets a restored swarm write to the target.
    */
   setBackupTarget(args: {
     readonly target?: BackupTarget
@@ -400,26 +406,33 @@ export interface Control {
     readonly check: boolean
   }): Promise<{ readonly ids: readonly string[] }>
   /**
-   * Starts a move that fills volumes or paths of one replica from a snapshot. The caller must have found them in it.
+   * Restores volumes or bind-mounted paths of one replica from a backup snapshot. The restore is stored as a volume
+   * move. The caller must have checked that the snapshot contains them.
    * @returns the ID of the move, which is the existing one if the same restore is already running.
    * @throws {SwarmError} InvalidArgument for a bad name; NotFound for an unknown node; AlreadyExists during another
    *   move; FailedPrecondition if no node fits, if other data would be replaced, or the replica's data would be split.
    */
   restoreVolume(args: {
     readonly names: readonly string[]
-    /** Unless empty, the new volume or path that gets the only name's files. No task stops then. */
+    /**
+     * If not empty, restores into this new volume or path instead, and stops no task. `names` must then have one entry.
+     */
     readonly as: string
-    /** If empty, the leader chooses. */
+    /** The node to restore to. If empty, the leader chooses one. */
     readonly node: string
     readonly replica: string
     readonly snapshot: VolumeRestore['snapshot']
-    /** Runs the awaited jobs again whose work the snapshot lacks. A rebuild always does. */
+    /**
+     * Reruns the jobs that services wait for, such as migrations, if the snapshot lacks their work. A rebuild of the
+     * swarm always reruns them.
+     */
     readonly rerunsJobs?: boolean
   }): Promise<{ readonly id: string }>
 
   /**
    * Commits one step of a rotation of the keys. `root` starts a new rotation. A step that is done changes nothing.
-   * @throws {SwarmError} FailedPrecondition if the step is not due; InvalidArgument if the backups need a new key.
+   * @throws {SwarmError} FailedPrecondition if it is too early for the step; InvalidArgument if the backups need a new
+   * key.
    */
   rotateKeys(args: {
     readonly step: RotationStep
@@ -428,7 +441,7 @@ export interface Control {
   }): Promise<void>
 
   /**
-   * Creates a user, and signs the key in `csrPem`. `replace` ends the credential of a user with this name.
+   * Creates a user, and signs the key in `csrPem`. `replace` revokes the credential of an existing user with this name.
    * @throws {SwarmError} InvalidArgument; AlreadyExists; FailedPrecondition if the swarm has no port for users, or if
    *   a stack's names could collide with those of another.
    */
@@ -458,7 +471,7 @@ export interface Control {
   /** Records that a manager has received the whole image with this digest for a stack. */
   uploadImage(args: { readonly stack: string; readonly digest: string }): Promise<void>
 
-  /** Changes nothing. Like every write of a caller, it gets an audit record, which here is `args`. */
+  /** Only adds `args` to the audit log. Used for requests that write nothing else, such as an exec. */
   noteRequest(args: AuditEntry): Promise<void>
   /**
    * Replaces the cluster's spec; omitted fields become zero. `spec.CAConfig` can start a root CA rotation. Turning

@@ -1,3 +1,6 @@
+// The store's side of `skep keys rotate`, which replaces all of the swarm's keys, for example after a manager was
+// compromised. The rotation has several steps, which the client commits one by one. See ../keys/DESIGN.md.
+
 import {
   createJoinToken,
   createRootCa,
@@ -58,13 +61,15 @@ function startRotation(env: Env, tx: Tx): void {
       'FailedPrecondition',
     )`manager ${name} is down, and would get the new keys when it returns: start it, or ${otherStep('demote it', argv('docker node demote', name))} and ${otherStep('remove it by force', argv('docker node rm --force', name))}`
   }
+  // Retire each node's WireGuard key, which makes the node generate a new one.
   for (const node of tx.nodes.list()) {
     const retiredPublicKey = node.dataPath?.publicKey
     if (retiredPublicKey !== undefined) tx.update('nodes', node.id, { retiredPublicKey })
   }
   const keyPem = findRootObstacle(cluster) === undefined ? rootCa.keyPem : undefined
   tx.update('clusters', id, {
-    // The end of the root's rotation replaces the tokens again, but a node that is down can delay that.
+    // Replace the join tokens now. They are replaced again when the root CA's rotation ends, but a node that is down
+    // can delay that.
     joinTokens: {
       worker: createJoinToken(env, rootCa.certPem),
       manager: createJoinToken(env, rootCa.certPem),
@@ -92,7 +97,8 @@ function replaceSwarmKeys(env: Env, tx: Tx): void {
     accessCa: undefined,
   })
   if (cluster.accessCa !== undefined) ensureAccessCa(env, tx)
-  // The new CA refuses their certificates. The expiry also ends their open streams, and shows in the list.
+  // The new CA already refuses the users' old certificates. Mark the users as expired too, because that ends their open
+  // streams, and shows in the list of users.
   for (const { id, expiresAtMs } of tx.users.list())
     if (expiresAtMs > tx.nowMs || expiresAtMs === cluster.keyRotation?.usersEndedAtMs)
       tx.update('users', id, { expiresAtMs: tx.nowMs })

@@ -62,7 +62,7 @@ export function findConfig(view: View, ref: string): Config {
   return findFile('config', view.configs, ref)
 }
 
-/** Finds a retired secret or config only by its full ID. */
+/** Finds a secret or config. A retired one, whose name has passed to newer data, is found only by its full ID. */
 function findFile<T extends Secret | Config>(kind: string, table: ReadTable<T, 'name'>, ref: string): T {
   const get = (id: string) => table.get(id)
   const byIdPrefix = (prefix: string) => table.byIdPrefix(prefix).filter(({ isRetired }) => !isRetired)

@@ -1,3 +1,5 @@
+// Creates and removes swarm networks: the leader's side of `docker network create` and `docker network rm`.
+
 import { newId } from '../../env/id.js'
 import { foreignService, foreignTask, seesTask } from '../../model/access/visibility.js'
 import { SwarmError, clusterError, badRequest } from '../../model/errors.js'
@@ -54,7 +56,8 @@ export function addNetwork(
 }
 
 /**
- * Checks the spec of a proxy network that a user creates, for example to encrypt it. A stack cannot own it.
+ * The proxy network connects Skep's reverse proxy to the services that it serves. Skep creates it automatically, but a
+ * user may create it first, for example to encrypt it. This checks such a spec. A stack cannot own the network.
  * @throws {SwarmError} InvalidArgument.
  */
 function checkProxyNetwork(

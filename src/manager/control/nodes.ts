@@ -1,3 +1,6 @@
+// Updates and removes nodes: the leader's side of `docker node update` and `docker node rm`. A witness is a tiebreaker
+// node that votes in Raft, but stores no cluster state and runs no tasks.
+
 import { parseCertificate } from '../../ca/index.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster/cluster-version.js'

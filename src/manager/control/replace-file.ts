@@ -1,5 +1,6 @@
-// Lets `docker stack deploy` deploy an edited secret or config. Docker's CLI updates the object, and then looks its ID
-// up by name. So a new object under that name changes the services' specs, and the old specs keep the old data.
+// Lets `docker stack deploy` deploy an edited secret or config ("file" means either), although their data is immutable.
+// The old object is retired, and a new object takes over its name. Docker's CLI updates the object and then looks its
+// ID up by name, so the services' new specs get the new object, while their old specs keep the old data for a rollback.
 import { newId } from '../../env/id.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import type { Secret, Service } from '../../model/objects.js'
@@ -42,20 +43,23 @@ export function replaceFile(
   if (tx.byDeployer) checkDeployerMayReplace(tx, kind, current, retired, sites)
 
   tx.update(table, current.id, { isRetired: true })
-  // A user who undoes an edit after a rollback gets the object that the services have, so nothing restarts.
+  // Reuse a retired object with the same content. If a user reverts an edit after a rollback, the services already have
+  // that object, so nothing restarts.
   const earlier = retired.find(
     (file) => getStackName(file) === getStackName(current) && hasSameContent(file.spec, spec),
   )
   if (earlier === undefined) tx.create(table, { id: newId(env), spec })
   else tx.update(table, earlier.id, { spec, isRetired: undefined })
 
-  // Sites refer to a secret by its name, so they get the new content at once.
+  // Sites (services behind Skep's reverse proxy) refer to a secret by name in a label, so they get the new content at
+  // once. Validate them against it.
   for (const site of sites) admitService(parts, tx, site.id, site.spec)
 }
 
 /**
- * A deployer must not choose the data of a service that it cannot change, and that service's next deployment would look
- * the name up. A site would get a certificate without the checks for a deployer's spec.
+ * Keeps a deployer (a user who is limited to its stacks) from replacing data that a service outside its control uses,
+ * because that service's next deployment would pick up the new data by name. It also may not replace a secret that a
+ * site uses, because a new TLS certificate would bypass the check of its host names.
  */
 function checkDeployerMayReplace(
   tx: Tx,

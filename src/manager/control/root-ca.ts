@@ -137,7 +137,7 @@ function checkNextRoot(env: Env, certPem: string, keyPem: string | undefined): C
   return certificate
 }
 
-/** Gives the errors of `check` the prefix that they have in Docker, where swarmkit finds them. */
+/** Adds the `rpc error: …` prefix to the errors of `check`. They have it in Docker, because they come from swarmkit. */
 function inSwarmkit<T>(check: () => T): T {
   try {
     return check()
@@ -187,6 +187,7 @@ async function crossSigned(
   return orFail(context, async () => normalizePem((await external?.crossSign(nextSigner)) ?? ''))
 }
 
+/** Runs `sign`, and checks that the result is a CA certificate. Turns any failure into Docker's error. */
 async function orFail({ env }: ControlContext, sign: () => string | Promise<string>): Promise<string> {
   try {
     const pem = await sign()

@@ -1,3 +1,5 @@
+// Creates, updates and removes secrets and configs. They differ very little, so this file calls either one a "file".
+
 import { newId } from '../../env/id.js'
 import { hidden } from '../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../model/errors.js'

@@ -1,3 +1,8 @@
+// Keeps the numbered history of each stack, which rollbacks use.
+// Each entry (`Deployment`) is a snapshot of the stack's specs. Deploying unchanged specs adds no entry, but a new run
+// (`Attempt`) of the last one. A run ends with a verdict, such as done or failed. Changes outside a deployment, such as
+// `docker service update`, appear as an "untracked" entry, which has no run.
+
 import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
 import type { Attempt, Pruned } from '../../model/stacks/deployment.js'
@@ -27,7 +32,9 @@ import { outdatedError } from '../../model/errors.js'
 
 /** Number of deployments kept per stack, and of earlier runs kept per deployment. */
 const deploymentLimit = 10
-/** Number of removed stacks whose sources are kept. */
+/**
+ * Number of removed stacks whose sources are kept. A source records the Compose files that services were deployed from.
+ */
 const maxRemovedStacks = 100
 /** The size limit for a removed stack's sources, as JSON. Larger ones are not kept. */
 const longestRemovedSources = 32 * 1024
@@ -52,7 +59,10 @@ export function getDeploymentId(state: StackState): string {
   return state.attempt?.id ?? buildUntrackedId(state)
 }
 
-/** Includes the time, because further changes of single services keep the entry's number. */
+/**
+ * Builds the ID of an entry without a run. It includes the time, because further updates of single services change the
+ * entry but keep its number.
+ */
 function buildUntrackedId({ stack, number, setAtMs }: StackState): string {
   return `${stack}.${number}.${Math.round(setAtMs).toString(36)}`
 }
@@ -90,8 +100,8 @@ export function checkIsLatest(view: View, stack: string, id: string): void {
 }
 
 /**
- * Returns the number of the last working deployment before the stack's current state. After a rollback, that is the
- * rollback itself: a repeated command must not bring back the release that the first one has undone.
+ * Returns the number of the last working deployment before the stack's current state. After a rollback, it returns the
+ * rollback's own number, so that repeating the command does not bring back the release that was just undone.
  */
 export function findLastWorkingDeployment(view: View, stack: string): number | undefined {
   const { number: now = 0, attempt } = findLastRequested(view, stack) ?? {}
@@ -99,7 +109,7 @@ export function findLastWorkingDeployment(view: View, stack: string): number | u
   return listGoodDeployments(view, stack).findLast(({ number }) => number < now)?.number
 }
 
-/** Whether a user has changed a service since the last deployment. Scaling and a failed service's return do not count. */
+/** Whether a user has changed a service since the last deployment. Scaling and automatic rollbacks do not count. */
 function hasUsersChange(view: View, last: Deployment): boolean {
   const open = findOpenDeployment(view, last.stack)
   const deployed = open === undefined ? [] : listDeployedServices(view, open)
@@ -131,7 +141,10 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
   return last?.attempt?.isRepaired ? last.attempt.lastGood : last?.number
 }
 
-/** Whether a deployment lacks only its monitor period. `skep up` does not wait for that, so the next one may come first. */
+/**
+ * Whether all services of a running deployment already serve, so that only its monitor period remains. `skep up` does
+ * not wait for that period, so the next deployment may start before it ends.
+ */
 function servesSoFar(tx: Tx, deployment: Attempted): boolean {
   const serves = (service: Service) =>
     ['scheduled', 'stopped'].includes(computeServiceState(tx, service, tx.clusterMs).state) ||
@@ -142,8 +155,9 @@ function servesSoFar(tx: Tx, deployment: Attempted): boolean {
   return services.every((service) => hasNamedRelease(tx, deployment, service) && serves(service))
 }
 
+/** What `deployStack` has just done, as input for the history. */
 interface Deployed {
-  /** The random part of its ID. */
+  /** The random part of the run's ID. */
   readonly nonce: string
   readonly model: string | undefined
   readonly sources: readonly StackSource[]
@@ -153,15 +167,16 @@ interface Deployed {
   readonly isRollback: boolean
   /** The changes of the stack's services. */
   readonly listed: readonly StackChange[]
-  /** The changes of the objects that it no longer lists. */
+  /** The changes of the objects that the stack no longer lists. */
   readonly dropped: readonly StackChange[]
-  /** The names of the services that were switched off, and that it starts or displaces. */
+  /** The names of the services that were stopped or scaled to zero, and that this deployment starts or removes. */
   readonly resumed: readonly string[]
 }
 
 /**
- * Adds the stack's new state to its history, and supersedes a running deployment. If nothing has changed, the last entry
- * runs again. That run keeps its ID if it has no verdict yet, so that two clients with the same release both get one.
+ * Adds the stack's new state to its history, and supersedes a running deployment. If nothing has changed, the last
+ * entry runs again. If its previous run is still in progress, the new run keeps that ID, so that two clients that
+ * deploy the same specs both see the outcome.
  */
 export function beginDeployment(
   tx: Tx,
@@ -179,7 +194,8 @@ export function beginDeployment(
   const running = findRunningDeployment(tx, stack)
   if (running !== undefined && running.id !== entry.id) storeVerdict(tx, running, { state: 'superseded' })
 
-  // A deployment that begins again before it is done has proven nothing, so the new run inherits its open questions.
+  // If the same entry is deployed again before it has succeeded, the new run inherits the earlier run's rollback
+  // target, and must still verify the services that the earlier run changed.
   const repeated = findOpenDeployment(tx, stack)?.attempt
   const goodNumber = repeated === undefined ? lastGood : repeated.lastGood
   const good = kept.find(({ number }) => number === goodNumber)
@@ -236,7 +252,10 @@ function listDeferredRemovals(tx: Tx, dropped: readonly StackChange[]): Pruned[]
   return pruned
 }
 
-/** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */
+/**
+ * Returns the stopped services that the running deployment has started (`Attempt.resumed`). Empty if that deployment
+ * counts as working, which means that it is `lastGood`.
+ */
 export function listResumedServices(
   view: View,
   stack: string,
@@ -247,7 +266,10 @@ export function listResumedServices(
   return running.attempt.resumed ?? []
 }
 
-/** Gives services the sources that a deployment has sent. The stack's other services keep theirs. */
+/**
+ * Merges the records of where each service was deployed from. The services in `sent` get their new source, and the
+ * stack's other services keep theirs.
+ */
 function mergeSources(
   { services, sources: earlier = [] }: Deployment,
   sent: readonly StackSource[],
@@ -265,7 +287,7 @@ function storeEntry(tx: Tx, state: StackState): void {
   tx.create('deployments', { id: `${state.stack}.${state.number}`, ...state })
 }
 
-/** Deletes a stack's history once its last service is removed. Only its sources stay. */
+/** Deletes a stack's history once its last service is removed. Only the record of where it was deployed from stays. */
 export function forgetRemovedStack(tx: Tx, stack: string): void {
   const kept = listDeployments(tx, stack)
   if (kept.length === 0 || listStackServices(tx, stack).length > 0) return
@@ -286,7 +308,10 @@ function rememberSources(tx: Tx, history: readonly Deployment[]): void {
   tx.create('removedStacks', { id: stack, sources, deployedAtUnixMs: attempt?.startedAtUnixMs ?? setAtMs })
 }
 
-/** Leaves one-off tasks out, because a rollback must not run their commands again. */
+/**
+ * Lists a stack's services by name. Omits one-off tasks (`skep run`), because a rollback must not run their commands
+ * again.
+ */
 function listStackServices(view: Pick<View, 'services'>, stack: string) {
   return view.services
     .by('stack', stack)

@@ -1,3 +1,5 @@
+// The writes that change the cluster object, mainly `docker swarm update`.
+
 import { isDeepStrictEqual } from 'node:util'
 import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/text/duration.js'

@@ -1,3 +1,7 @@
+// Manages the users of the API, and the grants of stacks. A user authenticates with a client certificate from a
+// separate CA, the access CA. A user with the role `deploy` (a deployer) may change only its own stacks. A grant, such
+// as `port=443`, lets a stack's deployers use something outside the stack.
+
 import {
   createRootCa,
   createSigner,
@@ -28,7 +32,10 @@ import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 const dayMs = 86_400_000
 const maxLifetimeMs = 3650 * dayMs
-/** How long the audit records of a removed user stay at least, and how many one new user deletes at most. */
+/**
+ * `keptMs`: how long the audit records of a removed user stay at least. `recordsAtOnce`: how many older records one
+ * `addUser` deletes at most.
+ */
 const formerUsers = { keptMs: 90 * dayMs, recordsAtOnce: 5000 }
 /** The number of uploaded images that a stack remembers. Its services keep their images regardless. */
 const maxUploads = 100
@@ -94,12 +101,13 @@ export function changeGrants(
   return { grants }
 }
 
+/** Records that a stack has uploaded a locally built image, which allows its deployers to run that image. */
 export function uploadImage(tx: Tx, { stack, digest }: WriteArgs<'uploadImage'>): void {
   const others = getStackAccess(tx, stack).images.filter((image) => image !== digest)
   tx.update('stacks', stack, { images: [...others, digest].slice(-maxUploads) })
 }
 
-/** Returns the CA of the port for users, and creates it if the swarm has none. */
+/** Returns the CA that signs the users' client certificates, and creates it if the swarm has none. */
 export function ensureAccessCa(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
   const cluster = requireCluster(tx)
   if (cluster.accessCa !== undefined) return cluster.accessCa
@@ -109,8 +117,8 @@ export function ensureAccessCa(env: Env, tx: Tx): NonNullable<Cluster['accessCa'
 }
 
 /**
- * Refuses stacks such as `shop` and `shop_eu`. Only its name says which stack a volume or an event belongs to, so the
- * users of `shop` could reach the volumes of `shop_eu`.
+ * Refuses stacks such as `shop` and `shop_eu`. A volume or an event is assigned to a stack only by the prefix of its
+ * name, so the users of `shop` could reach the volumes of `shop_eu`.
  * @throws {SwarmError} FailedPrecondition if `stack` could share a name with one of `others`.
  */
 export function checkNoOverlap(stack: string, others: readonly string[]): void {

@@ -1,3 +1,8 @@
+// Validates and records the requests of `skep volume move`, which moves a local volume or a bind-mounted directory to
+// another node. A control loop then does the copying (`transfer/volumes`).
+// The store has a record of each "copy": a volume or directory on one node. Its `users` are the replicas, such as
+// `db.1`, whose data is there. Those replicas follow the volume to its new node.
+
 import { newId } from '../../env/id.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
@@ -69,6 +74,7 @@ export function moveVolume(
   })
 }
 
+/** The initial state of a move. */
 export const newMove = {
   state: 'checking',
   totalBytes: 0,
@@ -105,7 +111,10 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
   return volumes
 }
 
-/** Refuses to move a directory in which another task has scratch. That task would go on writing to the old copy. */
+/**
+ * Refuses to move a directory that another task writes to as scratch space (a mount that is not tracked as data). That
+ * task would not follow the move, and would keep writing to the old copy.
+ */
 function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node): void {
   const paths = volumes.filter((name) => name.startsWith('/'))
   if (paths.length === 0) return
@@ -219,8 +228,8 @@ function listNestedPaths(view: View, path: string, node: Node): readonly string[
 }
 
 /**
- * Refuses a move onto another replica's volume, even if that replica is not running. It would lose its data, and both
- * would share the files.
+ * Refuses a move onto another replica's volume, even if that replica is not running. That replica would lose its data,
+ * and both replicas would share the same files.
  */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)

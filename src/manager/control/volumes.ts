@@ -1,3 +1,5 @@
+// Creates, updates and removes the records of cluster volumes, whose storage comes from a CSI plugin.
+
 import { tryOr } from '../../env/expected-errors.js'
 import { newId } from '../../env/id.js'
 import { badRequest, badSpec, clusterError } from '../../model/errors.js'

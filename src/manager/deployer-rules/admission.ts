@@ -20,7 +20,9 @@ import {
 import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
 import { nameField } from '../../model/stacks/compose-keys.js'
 
-// Decides who a caller is, and which objects a deployer may have. All functions are pure.
+// Decides who a caller is, and whether a deployer may have a given spec. A deployer is a user who may change only its
+// own stacks, and must not reach a host or another stack. An administrator can allow exceptions with grants, such as
+// `port=443`. All functions here are pure, and those named `must…` throw if the check fails.
 
 interface Specs {
   readonly service: ServiceSpec
@@ -40,7 +42,8 @@ const rules: { readonly [K in SpecKind]: Rule<Specs[K]> } = {
 }
 
 /**
- * Returns the user who has the caller's key. Undefined for the administrators of a host, who need no user.
+ * Returns the user who has the caller's key. Returns undefined for a caller without a user certificate, who has access
+ * to the host itself and so counts as an administrator.
  * @throws {SwarmError} Unauthenticated.
  */
 export function findUser(view: View, { name, fingerprint }: ApiCaller, nowMs: number): User | undefined {
@@ -54,7 +57,10 @@ export function findUser(view: View, { name, fingerprint }: ApiCaller, nowMs: nu
   return user
 }
 
-/** @throws {SwarmError} PermissionDenied unless the user deploys this stack. */
+/**
+ * Returns `stack`.
+ * @throws {SwarmError} PermissionDenied unless the user is a deployer of this stack.
+ */
 export function mustDeploy(user: User, kind: string, name: string, stack: string | undefined): string {
   if (user.role === 'deploy' && stack !== undefined && user.stacks.includes(stack)) return stack
   const text =
@@ -129,7 +135,10 @@ export function mustAllowSpec<K extends SpecKind>(
   mustHaveNoViolation(user, scope.stack, findViolations(scope, kind, spec, isNew))
 }
 
-/** Checks a service's current or former spec. Ignores the names that `withoutAutomaticNames` would remove. */
+/**
+ * Checks a spec that a service has or had. Ignores the DNS names that clients add automatically (see
+ * `withoutAutomaticNames`).
+ */
 export function findStoredViolations(ofStack: StackScope, spec: ServiceSpec): readonly SpecViolation[] {
   const scope = { ...ofStack, isStored: true } as const
   return findViolations(scope, 'service', withoutAutomaticNames(spec, scope), false)
@@ -160,7 +169,7 @@ export function mustAllowExec(user: User, view: View, task: Task): void {
   const { name, labels } = task.serviceAnnotations
   const spec = { Name: name, Labels: labels, TaskTemplate: task.spec }
   const stack = mustOwnService(user, view, spec)
-  // A running container still has its short name in a shared network.
+  // Check again, with the automatic DNS names included, because a running container still has them in a shared network.
   mustAllowSpec(user, { view, stack, isStored: true }, 'service', spec, false)
   const service = view.services.get(task.serviceId)
   if (service !== undefined) mustOwnService(user, view, service.spec)

@@ -5,9 +5,13 @@ import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
-// The rules by which a deployer keeps the read-only host paths that an administrator has given a service.
+// The rules for bind mounts in the specs of a deployer (a user who is limited to its stacks). A deployer may mount a
+// host path only read-only, and only with a grant for that service and that path.
 
-/** A one-off task has the mounts of its service. */
+/**
+ * Returns the service name that mount grants refer to. A one-off task (`skep run`) uses the grants of its origin
+ * service.
+ */
 const serviceName = ({ service }: StackScope) => service?.Labels?.[oneOffLabel] ?? service?.Name ?? ''
 
 const listBinds = (spec: ServiceSpec | undefined, path: string) =>
@@ -25,6 +29,10 @@ function findDeployedSpec(scope: StackScope): ServiceSpec | undefined {
 
 const useVolume = 'Use a named volume, or a read-only file of the project'
 
+/**
+ * Allows a read-only bind mount that has a grant. The refusal suggests a grant only if the service already has this
+ * mount.
+ */
 export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scope) => {
   const name = serviceName(scope)
   const path = Source.replace(/(?<=.)\/$/, '')
@@ -37,8 +45,9 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
 }
 
 /**
- * The rule for `projectPathsLabel`, which decides the host paths that an administrator's next deployment mounts. A
- * deployer may keep the entries that are still mounted, but may not add or change any.
+ * The rule for `projectPathsLabel`. That label maps a Compose project's relative paths to host paths, so it decides
+ * what an administrator's next deployment mounts. A deployer may keep the entries that are still mounted, but may not
+ * add or change any.
  */
 export const keptProjectPaths: Rule<string> = (text, scope) => {
   const paths = parseProjectPaths(text)
@@ -52,7 +61,8 @@ export const keptProjectPaths: Rule<string> = (text, scope) => {
   if (added === undefined) return undefined
   const [name, path] = added
   const [mount] = listBinds(scope.service, path)
-  // The user has written the mount, and not this label. So a violation in the mount is enough.
+  // If the mount itself is refused, report only that. The user wrote the mount, whereas the label was generated from
+  // it.
   if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
   return refuse(
     `${name} is not a directory that an administrator has mounted in this service`,

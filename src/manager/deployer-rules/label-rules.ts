@@ -1,3 +1,7 @@
+// Says which labels a deployer (a user who is limited to its stacks) may set. Labels need rules, because they configure
+// Skep's features and shared reverse proxies such as Traefik. `rule.ts` defines the building blocks, such as `free`,
+// `never` and `only`.
+
 import { isNamedAfter } from '../../model/access/access.js'
 import { backupLabel } from '../../model/backups/backups.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
@@ -53,7 +57,10 @@ const grantedNames: Rule<string> = (text, scope) =>
 const ownPasswords: Rule<string> = (text, scope) =>
   ownOrGranted('secret')(secretName.parse(text) ?? text, scope)
 
-/** A proxy presents a certificate for every name in it. So a stack's own may not name the hosts of others. */
+/**
+ * Allows a TLS certificate in a stack's secret only if all its host names are granted to the stack. The shared proxy
+ * would present the certificate for every name in it, including the hosts of other stacks.
+ */
 const ownCertificate: Rule<string> = (text, scope) => {
   const value = tls.parse(text)
   if (value?.mode !== 'secret' || granted(scope, 'secret').includes(value.secret)) return undefined
@@ -73,10 +80,13 @@ const ownCertificate: Rule<string> = (text, scope) => {
 
 const reachesHost = never('gives the container a part of the host')
 
-/** Backups fill the swarm's bucket, and delay those of other stacks. */
+/** Backup labels need a grant, because backups fill the swarm's shared bucket, and delay those of other stacks. */
 const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
 
-/** The simulated engine writes these lines within skepd. The label has the form `TEXT@1s`. */
+/**
+ * Limits the rate of a simulated container's log, because skepd itself generates those lines. The label has the form
+ * `TEXT@1s`.
+ */
 const simulatedLog: Rule<string> = (text) => {
   for (const part of text.split(',')) {
     const intervalMs = durationMs(part.slice(part.lastIndexOf('@') + 1).trim())

@@ -1,3 +1,6 @@
+// Says which mounts a deployer (a user who is limited to its stacks) may use: tmpfs, the stack's own volumes, and the
+// volumes and read-only host paths that an administrator has granted. `rule.ts` defines the building blocks.
+
 import { isNamedAfter } from '../../model/access/access.js'
 import type { Mount } from '../../model/spec/index.js'
 import { grantedPath } from './host-path-rules.js'
@@ -20,13 +23,19 @@ import {
 
 type Part<K extends keyof Mount> = NonNullable<Mount[K]>
 
-/** Podman's API joins the parts of a mount with commas and colons, so a path with them could add a source. */
+/**
+ * Refuses `..`, templates and separators in a path. Podman's API joins the parts of a mount with commas and colons, so
+ * a path that contains them could inject another mount source.
+ */
 export const plainPath: Rule<string> = (path) =>
   /[,:"'\\{\p{C}]|(^|\/)\.\.(\/|$)/u.test(path)
     ? refuse('it has a template, "..", or one of ,:"\'\\', 'Choose a plain path')
     : undefined
 
-/** These placeholders expand to parts of a name. The start of the name is literal, so it decides the owner. */
+/**
+ * The template placeholders that a volume's name may contain. They are safe, because the literal start of the name
+ * decides which stack owns the volume.
+ */
 const placeholders = /\{\{ *\.(Task\.(Slot|ID)|Node\.(ID|Hostname)|Service\.Name) *\}\}/g
 
 const volumeName: Rule<string> = (name, scope) => {

@@ -1,3 +1,7 @@
+// The building blocks of the rules that say what a deployer (a user who is limited to its stacks) may put in a spec. A
+// `Rule` takes a value and returns a `Violation`, or undefined to allow the value. Rules combine like a schema:
+// `fields({ Name: free, Driver: only('local'), Options: never('can mount a device') })`.
+
 import { memoize } from '../../env/memoize.js'
 import {
   listGrantsOfKind,
@@ -14,8 +18,8 @@ import { formatBytes } from '../../model/text/units.js'
 import type { View } from '../../store/store.js'
 
 /**
- * The building blocks of the rules for a deployer's specs. `fields`, `each` and `entries` limit texts and lists, because
- * the leader parses and copies them for each task and node, in one transaction.
+ * The size limits for texts, lists and whole specs. They exist because the leader parses and copies a spec for each
+ * task and node, in one transaction.
  */
 
 const most = { characters: 1024, longCharacters: 65_536, items: 100, specBytes: 128 * 1024 }
@@ -30,9 +34,12 @@ export interface StackScope {
   readonly declared?: ReadonlySet<string>
   /** The store without the transaction that is being checked. Default: `view`. */
   readonly committed?: View
-  /** Set for a spec that a service has or had. What it names may be gone by now. */
+  /**
+   * Set if the spec is already stored, as a service's current or former one. The objects that it names may be gone by
+   * now.
+   */
   readonly isStored?: true
-  /** Grants that count although the stack lacks them. */
+  /** Grants to treat as given although the stack lacks them. Used to find out which grants a stack needs. */
   readonly assumed?: readonly string[]
   /** The service whose spec is being checked. */
   readonly service?: ServiceSpec
@@ -80,7 +87,10 @@ export const free: Rule<string | number | boolean> = () => undefined
 
 export const askAdministrator = 'Remove it, or have an administrator deploy this service'
 
-/** Refuses every value. @param reason continues "it …". */
+/**
+ * Refuses every value.
+ * @param reason the rest of a sentence that starts with "it", such as `is for Windows`.
+ */
 export function never(reason: string, remedy = askAdministrator): Rule<unknown> {
   return () => refuse(`it ${reason}`, remedy)
 }
@@ -133,7 +143,7 @@ export const placeholdersOnly: Rule<string> = (text) =>
         'Write a literal {{ as {{"{{"}}',
       )
 
-/** For host names and volume names. The leader expands them again and again, for each task. */
+/** Limits the template placeholders in host names and volume names, because the leader expands those for each task. */
 export const fewPlaceholders: Rule<string> = (text) => tooMany(text.split('{{').length - 1, 4, 'placeholders')
 
 const jsonBytes = memoize((spec: object) => Buffer.byteLength(JSON.stringify(spec)))
@@ -205,13 +215,16 @@ export function all<T>(...rules: readonly Rule<T>[]): Rule<T> {
   return (value, scope) => judgeAll(rules, (rule) => rule(value, scope), 1)
 }
 
+/** Refuses a field or label that has no rule. */
 export const noVerdict = never('has no verdict for deployers')
 
+/** Allows a name with the stack's prefix, such as `shop_db` in the stack `shop`. */
 export const ownName: Rule<string> = (name, { stack }) =>
   isNamedAfter(stack, name)
     ? undefined
     : refuse(`${name} is not a name of this stack`, `Start it with ${stack}_`)
 
+/** Returns the values of the stack's grants of one kind, such as `443` for the grant `port=443`. */
 export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): readonly string[] {
   return [...listGrantsOfKind(view.stacks.get(stack)?.grants, kind), ...listGrantsOfKind(assumed, kind)]
 }

@@ -53,7 +53,9 @@ import {
   type StackScope,
 } from './rule.js'
 
-// The fields that a deployer may set. docs/reference/users.md explains them to users.
+// Says, for each field of a service, network, secret or config, whether a deployer (a user who is limited to its
+// stacks) may set it. The aim is that a deployer can reach neither a host nor another stack. `rule.ts` defines the
+// building blocks, such as `free` and `never`, and docs/reference/users.md explains the result to users.
 
 type Part<T, K extends keyof T> = NonNullable<T[K]>
 type Item<T, K extends keyof T> = Part<T, K> extends readonly (infer One)[] ? One : never
@@ -87,7 +89,10 @@ const defaultCapabilities =
 const harmlessSysctl =
   /^net\.(core\.somaxconn|ipv4\.(tcp_\w+|ip_local_port_range|ip_unprivileged_port_start))$/
 
-/** Engines also resolve the start of an image's ID, which would reach every image of the node. */
+/**
+ * Refuses an image that is named by its ID, or by a tag that Skep has created. Engines also resolve an ID prefix, so a
+ * deployer could run any image in a node's cache.
+ */
 const image: Rule<string> = (name) =>
   name.startsWith('sha256:') || parseImageReference(name)?.domain === ownRegistry
     ? refuse(
@@ -96,11 +101,17 @@ const image: Rule<string> = (name) =>
       )
     : undefined
 
-/** Podman copies the variables of its own process that match a name with `*`. */
+/**
+ * Refuses `*` in a variable's name, because Podman would copy the matching variables of its own process into the
+ * container.
+ */
 const variableName: Rule<string> = (text) =>
   /^[^=]*\*/.test(text) ? refuse('its name has a *', 'Remove it') : undefined
 
-/** A reference has a name and an ID, and one violation is enough for both. */
+/**
+ * The number of violations to report for a secret or config reference. Its name and its ID would both fail for the same
+ * reason.
+ */
 const perReference = 1
 
 const container = fields<ContainerSpec>({
@@ -177,7 +188,10 @@ function isOverlay({ view }: StackScope, ref: string): boolean {
   return network === undefined || network.spec.Driver === 'overlay'
 }
 
-/** An administrator may have given the stack a network that leads to the host. That needs a grant, too. */
+/**
+ * Allows the stack's own overlay networks, and granted networks. A network with another driver needs a grant even if it
+ * belongs to the stack, because it may lead to the host.
+ */
 const network: Rule<string> = (ref, scope) => {
   const name = findNamed(scope.view, 'network', ref)?.spec.Name ?? ''
   const isPlain = isOverlay(scope, ref) || !isOwn(scope, 'network', ref)
@@ -275,9 +289,10 @@ function joinsNetworkOfOthers(spec: ServiceSpec, scope: StackScope): boolean {
 }
 
 /**
- * Whether the tasks have names in a shared network that their spec does not list. A node without a data path makes the
- * proxy network an ordinary bridge. And unless it has only overlay networks, a published task joins the gateway network
- * with its names, where every container of an overlay network looks them up.
+ * Whether the tasks get DNS names in a shared network that their spec does not list. That can happen in two ways:
+ * - The service joins the proxy network, which is an ordinary bridge on a node without overlay networking.
+ * - The service publishes a port, and has no networks or a non-overlay one. Its tasks then join the gateway network
+ * with their names, where every container of an overlay network looks them up.
  */
 function joinsUnlistedNetwork(spec: ServiceSpec, scope: StackScope): boolean {
   const networks = joinedNetworks(spec)
@@ -313,7 +328,7 @@ const containerName: Rule<ServiceSpec> = (spec, scope) => {
   return prefixField(`.Labels[${containerNameLabel}]`, ownName(name, scope))
 }
 
-/** A built image belongs to the stacks that have uploaded it, or whose services have it. */
+/** Allows a locally built image only if this stack has uploaded it, or one of its services has or had that image. */
 const builtImage: Rule<ServiceSpec> = (spec, scope) => {
   const { committed: view = scope.view, stack, isStored } = scope
   if (!usesLocalImage(spec.Labels) || isStored) return undefined
@@ -415,8 +430,9 @@ export const fileRule = all<SecretSpec>(
 )
 
 /**
- * Drops the names that clients add by themselves in a network of others: the service's short name, and its Compose
- * container's name. Without this, no stack could use a granted network.
+ * Drops the DNS names that clients add automatically, where the service joins a network outside its stack: the
+ * service's short name (`db`), and its Compose container name (`shop-db-1`). The rules forbid such names in a shared
+ * network, so without this, no stack could use a granted network.
  */
 export function withoutAutomaticNames(spec: ServiceSpec, scope: StackScope): ServiceSpec {
   if (!joinsNetworkOfOthers(spec, scope) || !isNamedAfter(scope.stack, spec.Name ?? '')) return spec

@@ -8,10 +8,10 @@ import { maxViolations, type StackScope } from './rule.js'
 import { tooManyTasks } from './task-quota.js'
 
 /**
- * Returns the reason why a service cannot be replaced or removed for a deployer now. The leader checks this before
- * each write that a deployer has ordered earlier: an automatic rollback, a prune, or the return of a removed service.
- * Grants may have been revoked
- * since then, and an administrator may have changed the service.
+ * Says why a deployer (a user who is limited to its stacks) may not replace or remove a service now, or returns
+ * undefined if it may. The leader calls this before it carries out a delayed step of a deployer's request: an automatic
+ * rollback, a prune, or the recreation of a removed service. Grants may have been revoked since the request, and an
+ * administrator may have changed the service.
  * @param before undefined for a new service.
  * @param after undefined for a removal. It may keep what `before` has, because that gives the deployer nothing.
  */

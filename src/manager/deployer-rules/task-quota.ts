@@ -1,8 +1,10 @@
+// Limits how many tasks a deployer (a user who is limited to its stacks) can ask for in one stack.
+
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/store.js'
 import { granted, howToGrant, refuse, type Violation, type StackScope } from './rule.js'
 
-/** The tasks that a deployer's stack may have without the grant `tasks`. */
+/** The default limit. An administrator can change it with a grant such as `tasks=500`. */
 const defaultTasks = 100
 
 /** Returns the most tasks that these specs ask for together. */
@@ -19,7 +21,7 @@ function countRequestedTasks(view: View, specs: readonly ServiceSpec[]): number 
 
 /**
  * Returns a violation if the new specs give a stack too many tasks. A stack that is above its limit, because of an
- * administrator or a lower grant, may still make the changes that add none.
+ * administrator or a lower grant, may still make changes that add no tasks.
  * @param scope its view may have either the old or the new specs.
  */
 export function tooManyTasks(

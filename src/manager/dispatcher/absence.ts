@@ -30,7 +30,12 @@ export interface AbsenceHost {
   onExpired(): void
 }
 
-/** Decides how long a node without a session keeps its tasks. See DESIGN.md for the rules. */
+/**
+ * Decides how long a node without a session keeps its tasks. Containers survive a restart of skepd, so a lost session
+ * does not prove that they are gone. The node is marked as down after `graceMs`, unless there is evidence that its
+ * containers still run: skepd has announced its shutdown, or the host responds to probes. Evidence extends the wait up
+ * to `restartGraceMs`. See DESIGN.md.
+ */
 export class Absence {
   readonly cause: AbsenceFacts['cause']
   readonly #env: Env

@@ -29,8 +29,9 @@ export class AssignmentSet {
   readonly #onError: ((taskId: string, error: unknown) => void) | undefined
 
   /**
-   * @param isHeld returns true if a task's stop request must be withheld from the node for now.
-   * @param onError called for a task that is left out because it throws. A later `touch` tries it again.
+   * @param isHeld returns true if a task's stop request must be withheld from the node for now, because other nodes
+   * still send it connections.
+   * @param onError called if building a task's assignment throws. The task is left out. A later `touch` tries it again.
    */
   constructor(
     view: View,
@@ -125,6 +126,7 @@ export class AssignmentSet {
     return changes
   }
 
+  /** Returns removals for those of `refs` that no task on the node still needs. */
   #release(refs: readonly FileRef[]): AssignmentChange[] {
     if (refs.length === 0) return []
     const needed = new Set([...this.#tasks.values()].filter(needsFiles).flatMap(listFileRefs).map(fileKey))
@@ -179,6 +181,10 @@ function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | und
   return { id, name, data, ...(templating?.Name === undefined ? {} : { templating: templating.Name }) }
 }
 
+/**
+ * Returns a task as its agent receives it. Includes its networks and cluster volumes, because workers cannot read the
+ * store.
+ */
 export function buildTaskAssignment(view: View, task: Task): AssignedTask {
   const {
     createdAtMs: _created,

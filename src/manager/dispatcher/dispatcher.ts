@@ -51,8 +51,8 @@ export interface PeerIdentity {
 
 export interface DispatcherOptions {
   /**
-   * Creates the source of the proxies' routes. Each leadership needs a new one, because a source misses the commits in
-   * between. Without it, proxies get no routes.
+   * Creates the source of the HTTP routes and certificates that nodes need for Skep's reverse proxy. Each term of
+   * leadership needs a new source, because a source sees no commits between terms. Without it, proxies get no routes.
    */
   readonly siteSource?: ((view: View, tryKey: TryKey) => SiteSource) | undefined
   /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
@@ -216,7 +216,8 @@ class Term implements SessionHost {
     sink: FailureSink | undefined,
   ) {
     this.errors = new ErrorBoundary(env, { sink, retry: (id) => this.#retry(id) })
-    // A node reports a status again if its assignments show that the managers lack it.
+    // To retry a status that could not be stored, resend the node's assignments. The node then sees that the managers
+    // lack the status, and reports it again.
     this.#statusErrors = new ErrorBoundary(env, {
       sink,
       retry: (id) => this.#resend(store.view.tasks.get(id)?.nodeId ?? ''),
@@ -432,6 +433,9 @@ class Term implements SessionHost {
     this.#queue.pushSession(session)
   }
 
+  /**
+   * Validates the overlay networking details (`dataPath`) that a node reports, because other nodes will act on them.
+   */
   #checked({ nodeId }: Session, facts: NodeFacts): NodeFacts {
     if (facts.dataPath === undefined) return facts
     const { dataPath, fault } = checkedDataPath(facts.dataPath)
@@ -506,7 +510,7 @@ class Term implements SessionHost {
     this.logs.onCommit(commit)
   }
 
-  /** @param id of a task or a node. */
+  /** Retries the work for a task or a node after an error. `id` may belong to either. */
   #retry(id: string): void {
     this.#pushTask(id, this.#store.view.tasks.get(id)?.nodeId)
     this.#resend(id)

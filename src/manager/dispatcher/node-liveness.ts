@@ -27,6 +27,7 @@ const relayGoneGraceMs = 12_000
 const missedHeartbeats = 3
 /** Number of heartbeat periods that a new leader gives nodes to reconnect. */
 const unknownGracePeriods = 4
+/** Enough time to send two probes to a host. */
 const twoProbesMs = 1.5 * probeIntervalMs
 const orphanAfterMs = 24 * 60 * 60 * 1000
 
@@ -284,6 +285,7 @@ export class NodeLiveness {
 
   /** Marks a timed-out node as down. */
   #vanished(nodeId: string, cause: Absence['cause']): void {
+    // Keep waiting for the leader's own node, and for a host that `skep migrate` is still switching from Docker.
     if (this.#host.isAlive(nodeId) || this.#view.tasks.by('node', nodeId).some(awaitsMigration)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
       return

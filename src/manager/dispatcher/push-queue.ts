@@ -6,7 +6,7 @@ import type { Session } from './session.js'
 
 /** The callbacks that the queue needs from the dispatcher. */
 export interface PushSource {
-  /** Its keys are node IDs. */
+  /** Isolates errors by node ID, so that a failure for one node does not stop the messages to others. */
   readonly tryKey: TryKey
   /** Builds the `session` message, which tells a node about itself and the managers. Undefined for a removed node. */
   sessionMessage(session: Session): (SessionMessage & { readonly type: 'session' }) | undefined

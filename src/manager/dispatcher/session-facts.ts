@@ -22,7 +22,10 @@ const sessionsPerMs = 1
 /** Maximum random delay before an agent reconnects. Must be less than the timeout for marking a node as down. */
 const maxReconnectSpreadMs = 1500
 
-/** The part of the `session` message that is the same for all nodes, kept up to date by `onCommit`. */
+/**
+ * Builds the `session` message, which tells an agent about its own node, the managers, the root CA and the heartbeat
+ * period. The part that is the same for all nodes is cached, and `onCommit` keeps it up to date.
+ */
 export class SessionFacts {
   #facts: ReturnType<typeof readFacts>
   readonly #view: View

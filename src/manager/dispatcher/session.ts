@@ -19,7 +19,9 @@ import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
 
-/** Decides which routes and certificates each node gets for its proxies. */
+/**
+ * Decides which HTTP routes and TLS certificates ("sites") each node gets for its instances of Skep's reverse proxy.
+ */
 export interface SiteSource {
   /** @returns the IDs of the nodes whose sites may have changed. */
   onCommit(commit: Commit): readonly string[]
@@ -42,7 +44,7 @@ const maxUnreadBytes = 128 * 1024 * 1024
 
 /** The callbacks that a session needs from the dispatcher. */
 export interface SessionHost {
-  /** Its keys are the IDs of tasks and nodes. */
+  /** Catches unexpected errors by task or node ID, and retries that task or node later. */
   readonly errors: ErrorBoundary
   readonly networks: NetworkFeed
   readonly sites: SiteSource | undefined
@@ -64,7 +66,7 @@ export class Session {
   closeCode: number | undefined
   /** Rate-limits node description updates: each is a Raft write and may reconfigure the network on every node. */
   readonly descriptions: Throttle
-  /** Rate-limits the questions about images: each reads all services. */
+  /** Rate-limits the node's queries about which images are still needed, because each query reads all services. */
   readonly imageQueries: Throttle
   readonly pruneReports: Throttle
   readonly #resyncs: Throttle
@@ -170,7 +172,10 @@ export class Session {
     this.#pushTables()
   }
 
-  /** The sites come first, so that a node knows of its proxies before it acknowledges any tables. */
+  /**
+   * Sends the reverse proxy's routes. They go first, so that a node knows about its proxies before it acknowledges any
+   * network state.
+   */
   #pushSites(): void {
     const sites = this.#host.sites?.of(this.nodeId, this.#sites)
     if (sites !== this.#sites) this.send({ type: 'sites', ...(sites && { sites }) })

@@ -34,8 +34,8 @@ export function mergeReportedStatus(
   }
   const { applied: before, ...known } = task.status
   if (state === known.state && isDeepStrictEqual(known, status)) return undefined
-  // Keeps `applied` when a running container starts accepting connections, because update and restart timing treat
-  // it as the container's start time.
+  // `applied` records when the manager accepted the status. Keep it if only details change, for example when a running
+  // container starts accepting connections, because updates and restarts treat it as the container's start time.
   const isSameRun = state === known.state && timestampMs === known.timestampMs
   return { applied: isSameRun ? { ...applied, ...before } : applied, ...status }
 }

@@ -28,7 +28,10 @@ export interface Changed {
 
 type Watched = NonNullable<ReturnType<View[WatchedTable]['get']>>
 
-/** Returns what clients see of a stored object. They know each run of a deployment by its own ID. */
+/**
+ * Returns the changes that clients see for a stored object. That is normally one. A deployment yields one per run
+ * (attempt), because the API lists each run under its own ID.
+ */
 function toVisibleChanges(
   table: WatchedTable,
   object: Watched | undefined,
@@ -61,7 +64,10 @@ export class ChangeFeed {
   readonly committed = new Condition()
   readonly #store: Pick<Store, 'view' | 'appliedIndex' | 'watch'>
   readonly #listeners = new Set<(changed: Changed) => void>()
-  /** The version of the last commit that changed no stack, but for example a node. */
+  /**
+   * The version of the last commit that touched no stack's objects, such as a change of a node. It may affect any
+   * stack.
+   */
   #generalVersion = 0
   /** The version of each stack's last change, if that is after `#generalVersion`. */
   readonly #versionByStack = new Map<string, number>()
@@ -76,7 +82,7 @@ export class ChangeFeed {
       const stacks = new Set<string>()
       for (const { table, before, after } of changes.filter(isWatched)) {
         const written = toVisibleChanges(table, after, index)
-        // A service that gets another label leaves its stack.
+        // An object whose stack label has changed counts as removed from its old stack.
         const removed = toVisibleChanges(table, before, index).filter(
           (old) => !written.some(({ id, stack }) => id === old.id && stack === old.stack),
         )
@@ -98,7 +104,7 @@ export class ChangeFeed {
 
   /**
    * Returns the version of the last commit that concerns a stack: one that changed its services, tasks or deployments,
-   * or those of no stack at all.
+   * or one that touched no stack and so may affect all of them.
    */
   getStackVersion(stack: string): number {
     return this.#versionByStack.get(stack) ?? this.#generalVersion

@@ -141,7 +141,10 @@ export class EventLog implements Companion {
     if (this.#pending.length > 4 * keptEvents) this.#pending = this.#pending.slice(-2 * keptEvents)
   }
 
-  /** An error costs only one event. Otherwise the same entry would stop all managers, again after each restart. */
+  /**
+   * Catches an error, and skips only that event. Otherwise the same Raft entry would crash all managers, and again
+   * after each restart.
+   */
   readonly #tryKey: TryKey = (id, work) => {
     try {
       return work()
@@ -185,6 +188,10 @@ export class EventLog implements Companion {
     yield pending.filter(isWanted)
   }
 
+  /**
+   * Implements `Companion`: returns the SQL that stores the pending events and deletes the oldest rows. The store runs
+   * it in its own transaction, and then calls `done`.
+   */
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void } {
     const taken = this.#pending
     const takenCount = taken.length
@@ -263,6 +270,7 @@ function keptRow(columns: EventColumns): KeptRow {
   return { seq: columns[0], count: columns[2], checksum: crc32(columns.join()) }
 }
 
+/** Summarizes the stored rows, so that a missing or altered row can be detected. */
 function buildManifest(rows: readonly KeptRow[]): Manifest {
   const checksum = rows.reduce((sum, row) => sum + row.checksum, 0)
   return { name: 'event log', summary: { rows: rows.length, checksum } }

@@ -39,12 +39,14 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
         sortAttributes({ name: getObjectName(after ?? before), ...describeServiceChanges(before, after) }),
       )
     case 'networks':
-      // The allocator has only saved its position, which users do not see.
+      // Skip updates in which the allocator has recorded the last address that it assigned, because users do not see
+      // that.
       if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
       return buildEvent('network', { name: getObjectName(after ?? before) })
     case 'secrets':
     case 'configs': {
-      // To clients, a retired object has been removed.
+      // A retired secret or config has been replaced by newer data, and is kept only for rollbacks. To clients, it
+      // looks removed.
       const wasListed = before !== undefined && !before.isRetired
       const isListed = after !== undefined && !after.isRetired
       const event = buildEvent(table === 'secrets' ? 'secret' : 'config', {

@@ -1,3 +1,6 @@
+// Lists every kind of key and credential that the swarm stores, for `skep keys`. After a manager was compromised, `skep
+// keys rotate` replaces Skep's own keys in several steps, and this list tells the user what remains to be done.
+
 import { requireCluster } from '../../model/cluster/cluster-of.js'
 import {
   hasReached,
@@ -35,7 +38,10 @@ export interface KeySource {
 
 export type StoredKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'> & { readonly kind: KeyKind }
 
-/** Lists the keys that this swarm has, with the progress of their rotation. @param nowMs Unix ms. */
+/**
+ * Lists the keys that this swarm has, with the progress of their rotation.
+ * @param nowMs Unix ms.
+ */
 export function listStoredKeys({ view, parts }: KeySource, nowMs: number): readonly StoredKey[] {
   const finders = { ...ofCore }
   for (const { keys } of parts) Object.assign(finders, keys)
@@ -61,8 +67,9 @@ export function listStoredKeys({ view, parts }: KeySource, nowMs: number): reado
 }
 
 /**
- * Returns the next step of the running rotation, and what it waits for. Undefined if none is running.
- * An attacker with the old root could pose as a manager, so no other key is made while a node still trusts that root.
+ * Returns the next step of the running rotation, and what it waits for. Undefined if none is running. The step `swarm`
+ * waits until no node trusts the old root CA, because an attacker with that root could pose as a manager and read the
+ * new keys.
  */
 export function planNextStep(view: View, keys: readonly StoredKey[]) {
   const last = requireCluster(view).keyRotation?.step

@@ -1,3 +1,5 @@
+// The types with which the core and optional features describe their keys to `skep keys` (see `inventory.ts`).
+
 import type { Env } from '../../env/env.js'
 import type { KeyKind, RotationStep } from '../../model/cluster/key-rotation.js'
 import type { Cluster } from '../../model/objects.js'
@@ -15,9 +17,9 @@ export interface KeyFacts {
 
 /** The keys of one kind that a swarm has. No field contains a secret. */
 export interface KeyState {
-  /** The objects that have such a key. */
+  /** The names of the objects that have such a key, such as secrets or nodes. */
   readonly names?: readonly string[]
-  /** The step that replaces them. Absent if only the user can. */
+  /** The step of `skep keys rotate` that replaces these keys. Absent if only the user can replace them. */
   readonly step?: RotationStep
   /** The work that the swarm must still do, once that step is committed. */
   readonly waitsFor?: readonly string[]
@@ -38,10 +40,15 @@ export interface RotationRequest {
   readonly backupKey?: string | undefined
 }
 
-/** What a feature adds to `skep keys`. The core calls each method for every step that is due. */
+/**
+ * The hooks by which an optional feature takes part in `skep keys`. Each method is called for every step of a rotation.
+ */
 export interface KeyPart {
   readonly keys?: Readonly<Partial<Record<KeyKind, KeyFinder>>>
-  /** Does the work that must come before the step's write. @param ownNode the node of the manager that the user talks to. */
+  /**
+   * Does the work that must come before the step's write.
+   * @param ownNode the node of the manager that the user talks to.
+   */
   prepareKeys?(view: View, request: RotationRequest, ownNode: Callee): Promise<void>
   /** Writes the new keys in the step's transaction, or throws to refuse the step. */
   replaceKeys?(env: Env, tx: Tx, request: RotationRequest): void

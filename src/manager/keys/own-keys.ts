@@ -9,7 +9,8 @@ import type { Remedy } from '../problems/problem.js'
 import { renewalCommand } from '../problems/users.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
-// The keys that Skep has made, and can replace.
+// The keys that Skep has generated itself, and that `skep keys rotate` can replace. Each `KeyFinder` describes one
+// kind: which step replaces it, what that step still waits for, and what the user must do afterwards.
 
 /** Says why Skep cannot replace the root by itself, and what to do instead. Undefined if it can. */
 export function findRootObstacle({ rootCa, spec }: Cluster): string | undefined {
@@ -21,7 +22,10 @@ export function findRootObstacle({ rootCa, spec }: Cluster): string | undefined 
   return undefined
 }
 
-/** Lists the nodes that have the swarm's state, or are about to get it. */
+/**
+ * Lists the managers, including nodes that are being promoted or demoted. Omits a witness, which stores no cluster
+ * state.
+ */
 export function listNodesWithState(view: View): readonly Node[] {
   return view.nodes
     .list()

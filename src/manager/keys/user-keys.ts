@@ -9,7 +9,8 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { sorted, type KeyFinder, type KeyState } from './key-state.js'
 
-// The credentials that users have given to the swarm. Skep cannot revoke them: only their issuer can.
+// The credentials that users have given to the swarm, such as secrets and registry logins. Skep cannot revoke them:
+// only their issuer can. So each `KeyFinder` here lists one kind for `skep keys`, and tells the user how to replace it.
 
 const text = Type.Optional(Type.String({ maxLength: 256 }))
 const secret = Type.Optional(Type.String())
@@ -115,7 +116,10 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
 export const configs: KeyFinder = ({ view }) =>
   describeUserKeys(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
 
-/** Earlier specs count too, because their passwords may still be valid. */
+/**
+ * Lists the objects with environment variables or driver options, which may contain passwords. Earlier specs count too,
+ * because their passwords may still be valid.
+ */
 export const specValues: KeyFinder = ({ view }) => {
   const specs = [
     ...[view.services, view.revisions, view.removedServices].flatMap((table) =>

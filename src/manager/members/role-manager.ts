@@ -41,6 +41,7 @@ export function createRoleLoop(members: ManagerMembers, ownNodeId: string): Loop
       })
     }
 
+    /** Runs one step of a role change. If Raft or the store refuses it, logs `what` and schedules another tick. */
     async function orRetry(nodeId: string, step: () => Promise<void>, what: string): Promise<void> {
       if (queue.errors.isBackingOff(nodeId)) return
       try {

@@ -8,10 +8,15 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { maxTransferMs } from '../../wire/calls/volume-calls.js'
 
 /**
- * The fair queue of image transfers, moves, backups and restores. See "The fair queue" in `src/worker/transfer/DESIGN.md`.
+ * Decides when a long transfer may start: an image transfer, a volume move, a backup or a restore. Each transfer has an
+ * owner, usually its stack. Owners take turns, so that one stack with many or slow transfers cannot block the others.
+ * See "The fair queue" in `src/worker/transfer/DESIGN.md`.
  */
 
-/** Names the owner of a service's transfers: its stack, or else itself. That is also the name of its repository. */
+/**
+ * Returns the owner of a service's transfers: its stack, or the service itself if it has none. Its backup repository
+ * has the same name.
+ */
 export const ownerOfService = (spec: WithName<ServiceSpec>): string =>
   getRepository(spec.Name, getStackName({ spec }))
 
@@ -19,7 +24,10 @@ export const ownerOfService = (spec: WithName<ServiceSpec>): string =>
 export interface TransferLimits {
   /** This many transfers run at once, whatever their owners are. */
   readonly maxConcurrent: number
-  /** An owner with no running transfer may exceed `maxConcurrent` after waiting this long for each running transfer. */
+  /**
+   * Beyond `maxConcurrent`, an owner with no running transfer may still start one, once every running transfer has run
+   * for this long, multiplied by the number of running transfers.
+   */
   readonly waitPerTransferMs: number
 }
 
@@ -57,7 +65,8 @@ export class FairQueue {
     const byOwner = groupBy(waiting, ownerOf)
     const offered = new Map<string, number>()
     for (const owner of byOwner.keys()) this.#line.add(owner)
-    // The loop also visits the owners that it adds again.
+    // Iterating a `Set` also visits the entries that are added meanwhile, so an owner that moves to the end gets
+    // another turn.
     for (const owner of this.#line) {
       const transfers = byOwner.get(owner)
       if (transfers === undefined) {
@@ -76,7 +85,7 @@ export class FairQueue {
 }
 
 /**
- * Waits for a transfer. The caller must end it if this throws.
+ * Waits for a transfer, up to a time limit. If this throws, the caller must abort the transfer.
  * @param spentMs the time that its earlier attempts have taken.
  * @throws {SwarmError} FailedPrecondition after `maxTransferMs`.
  */

@@ -16,9 +16,10 @@ import { isDataMount } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
 
-// Before a move, restore or backup stops a task, this checks that its successor can start (see `policy/successors.ts`).
-// The successor cannot exist yet, because the engine would create and fill its volumes. So its node runs the same
-// `prepare` step on a temporary task, as a preflight check.
+// Before a volume move, restore or backup stops a task, this checks that the task's successor (its replacement) will be
+// able to start. The real successor cannot be created yet, because the engine would create and fill its volumes. So the
+// successor's node runs a preflight check: the usual preparation, such as the image pull, on a temporary task. See also
+// `policy/successors.ts`.
 
 export interface SuccessorContext {
   readonly env: Env
@@ -32,7 +33,7 @@ export interface PlannedStop {
   readonly tasks: () => readonly Task[]
   /** The node on which their successors start. */
   readonly nodeId: string
-  /** The host paths that a move or a restore fills before that. */
+  /** The host paths that the move or restore will create before the successors start. They need not exist yet. */
   readonly restoredPaths?: readonly string[]
   /** The error text after the replica's name, such as `cannot run on node-2`. */
   readonly refusal: string
@@ -49,7 +50,8 @@ export async function prepareSuccessors(
 ): Promise<void> {
   const checked = new Set<string>()
   const getKey = (task: Task) => `${task.serviceId} ${findSuccessorRelease(view, task)?.specVersion}`
-  // A pull takes time. Meanwhile, a service or the node may change, so this ends only when no check is due.
+  // A pull takes time, during which a service or the node may change. So repeat until every current spec has been
+  // checked.
   for (;;) {
     for (const task of tasks()) {
       const obstacles = [
@@ -78,7 +80,8 @@ export async function prepareSuccessors(
 function findKnownObstacles(view: View, task: Task, nodeId: string): readonly string[] {
   const availability = view.nodes.get(nodeId)?.spec.Availability ?? 'active'
   const service = view.services.get(task.serviceId)
-  // The service may have kept no earlier release.
+  // After a failed update, the successor should get the task's earlier spec. If the service has not kept that spec, the
+  // successor would get the failed one.
   const isOutdated =
     service !== undefined &&
     isPaused(service) &&
@@ -90,7 +93,10 @@ function findKnownObstacles(view: View, task: Task, nodeId: string): readonly st
   return obstacles
 }
 
-/** Returns a successor without the things that only a stored task gets: addresses, ports, secrets and configs. */
+/**
+ * Builds the temporary task for the preflight check. It lacks what only a stored task gets: addresses, ports, secrets
+ * and configs.
+ */
 function buildPreflightTask(
   view: View,
   { spec: { Name, Labels = {}, TaskTemplate = {} }, registryAuth }: Release,

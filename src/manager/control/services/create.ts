@@ -44,12 +44,15 @@ export async function createService(
   return { id }
 }
 
-/** Returns the service whose one-off task a spec describes. */
+/** If the spec describes a one-off task (`skep run SERVICE`), returns the service that it was derived from. */
 export function findOriginService(view: View, { Labels }: ServiceSpec): Service | undefined {
   return view.services.by('name', Labels?.[oneOffLabel]?.toLowerCase())[0]
 }
 
-/** A one-off task pulls from its service's repository with that service's login, which no client can read. */
+/**
+ * Returns the registry login of a one-off task's origin service, if both use the same repository. The client cannot
+ * send that login itself, because no client can read it.
+ */
 function findInheritedLogin(view: View, spec: ServiceSpec): string {
   const origin = findOriginService(view, spec)
   return repositoryOfImage(origin?.spec) === repositoryOfImage(spec) ? (origin?.registryAuth ?? '') : ''

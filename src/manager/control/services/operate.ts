@@ -1,4 +1,5 @@
-// Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
+// Stops, starts and restarts services, as `docker compose stop`, `start` and `restart` do. None of this changes a spec:
+// these functions set flags on services and tasks, and the orchestrator then acts on them.
 import { splitIntoChunks } from '../../../env/chunks.js'
 import { describeWaiting } from '../../../model/stacks/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
@@ -96,15 +97,15 @@ export function listRestartedServices(view: View, services: readonly Service[]):
 }
 
 /**
- * Refuses to start a service while the node with its anonymous volumes takes no tasks. The task would not wait for that
- * node, and would start without the data that a stop promises to keep (`deployments/operate`).
+ * Refuses to start a stopped service while the node with its anonymous volumes is down, paused or drained. The task
+ * would start on another node, without the data that a stop promises to keep.
  */
 function mustReachFiles(view: View, service: Service): void {
   const tasks = view.tasks.by('service', service.id)
   const owner = findLastOwner(tasks)
   const { spec } = (owner && findSuccessorRelease(view, owner)) ?? service
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
-  // A service with named data follows that data instead, also after a move or a failover.
+  // A service with data in named volumes or bind mounts is scheduled wherever that data is, so it needs no check.
   if (listDataTargets(spec).length > 0) return
   const paths = listAnonymousTargets(spec, tasks)
   const node = view.nodes.get(owner?.nodeId)
@@ -115,7 +116,7 @@ function mustReachFiles(view: View, service: Service): void {
   )
 }
 
-/** Ends a stop. A cron job does not make up for the runs that it has left out. */
+/** Marks a stopped service as started. A cron job does not catch up on the runs that it missed while it was stopped. */
 export function resumeService(tx: Tx, service: Service): void {
   tx.update('services', service.id, { isStopped: undefined, ...scheduleJob(service.spec, tx.nowMs, service) })
   setStopSeconds(tx, service, undefined)
@@ -136,7 +137,10 @@ function setStopSeconds(
       tx.update('tasks', task.id, { requested: { stopSeconds } })
 }
 
-/** Restarts the slots that are down. Skips jobs and migrations, which only a deployment runs again. */
+/**
+ * Asks for new tasks for the replicas that are down. Skips services that run to completion, such as jobs and database
+ * migrations, because only a deployment runs those again.
+ */
 function retry(tx: Tx, service: Service, isWanted: (task: Task) => boolean): void {
   if (mustComplete(tx, service)) return
   for (const { id } of planRetry(tx, service).filter(isWanted))
@@ -146,7 +150,7 @@ function retry(tx: Tx, service: Service, isWanted: (task: Task) => boolean): voi
 function restartTask(tx: Tx, task: Task): void {
   if (isPausedNode(getSlotId(task), { nodeOf: (id) => tx.nodes.get(id) })) return
   if (isRunning(task)) tx.update('tasks', task.id, { requested: { restart: true } })
-  // A crash loop starts afresh, because the user may just have removed its cause.
+  // Retry a crash-looping task from scratch, because the user may just have fixed the cause.
   else if (task.status.state >= TaskState.Starting || task.restart !== undefined)
     tx.update('tasks', task.id, { requested: { retry: true } })
 }

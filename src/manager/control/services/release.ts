@@ -1,4 +1,8 @@
-// Decides how a new spec changes a service's last good release, its previous spec and its update.
+// Computes what to store in a service when a user updates it or rolls it back.
+// A release is a version of the spec that tasks run. A change that replaces no task, such as scaling, keeps the
+// release. Docker stores only `previousSpec`. Skep also stores `good`, the last release that worked, and
+// `slotReleases`, the other releases that replicas still run. So two bad updates in a row still roll back to a version
+// that works.
 import { isDeepStrictEqual } from 'node:util'
 import type { Release, Service, Task } from '../../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
@@ -26,9 +30,13 @@ import { isUnstable } from '../../orchestrator/restart-policy.js'
 /** The release that a write gives a service. */
 type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
 
-/** Returns the service's changes for an update. A write that keeps an unfinished release does not start it again. */
+/**
+ * Returns the service's changes for an update. If the new spec keeps a release whose rollout is unfinished, that
+ * rollout is not restarted.
+ */
 export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
-  // The tasks that stay on their nodes have yet to prove their release, so its update goes on.
+  // A change of placement alone keeps the current update running, because the tasks that stay on their nodes have not
+  // yet shown that their release works.
   if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, next.spec))
     return switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   if (isSameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
@@ -40,7 +48,8 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
   const { previousSpec, previousSpecVersion, previousRegistryAuth } = service
   const good = findLastGoodRelease(tx, service, tx.clusterMs, true)
   const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
-  // If this update fails, it must not bring back the release that a user is rolling back.
+  // A rollback is in progress. Make its target the previous spec, so that a failure of this update does not bring back
+  // the release that is being rolled back.
   if (!isSameRelease(next.spec, service.spec) && isReturning(tx, service))
     return { ...patch, ...keepAsPrevious(service) }
   // The current release is not known to work yet, so a rollback still goes to the one before it.
@@ -52,7 +61,8 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
 }
 
 /**
- * Handles a write that keeps the tasks of an unfinished release. It may scale, change the login, or resume the update.
+ * Handles an update that keeps the current release while its rollout is unfinished. Such an update may scale the
+ * service, change the registry login, or resume the rollout.
  */
 function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<Service> {
   const { spec } = next
@@ -124,7 +134,10 @@ function replaceFailedReplicas(tx: Tx, service: Service, good: Service['good']):
   }
 }
 
-/** Sets or clears `isScaled` for a write that leaves an update paused. */
+/**
+ * For a write that leaves an update paused: sets `updateStatus.isScaled` if the write scales the service and every
+ * replica has a release that can run. Otherwise clears it.
+ */
 function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Service> {
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
@@ -139,9 +152,9 @@ function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Servic
 }
 
 /**
- * Whether a rollback must skip the current release although its tasks are stable, because its deployment has no verdict
- * yet. If `next` is a new release, the current one counts as working unless its site responds with errors
- * (`deployments/undo.test.ts`).
+ * Whether the current release must not become the rollback target although its tasks are stable, because the stack
+ * deployment that introduced it has not succeeded yet. If `next` is a new release, the current one counts as working,
+ * unless the deployment has found that the service's site responds with errors.
  */
 function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
   const { spec } = service
@@ -160,13 +173,14 @@ export function rollBackTo(tx: Tx, service: Service, next: Written, message: str
   return {
     ...patch,
     updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
-    // Only the release of a deployment waits for the services that it depends on.
+    // `depends_on` delays only stack deployments, so a rollback does not wait.
     waitsFor: undefined,
   }
 }
 
 /**
- * Keeps a rollback from running a job again. A tool such as Alembic refuses a schema that is newer than its migrations.
+ * After a rollback, marks a job as complete if the restored release has already completed once, so that it does not run
+ * again. An old migration tool, such as Alembic, would fail on a schema that is newer than its migrations.
  * @returns false if the service's release has not completed before.
  */
 export function keepComplete(tx: Tx, service: Service): boolean {
@@ -183,7 +197,10 @@ export function keepComplete(tx: Tx, service: Service): boolean {
   return true
 }
 
-/** Returns the changes that make `next` the service's release. @param good the last release that has worked. */
+/**
+ * Returns the changes that make `next` the service's release.
+ * @param good the last release that has worked.
+ */
 function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']): Patch<Service> {
   if (good !== undefined && isSameRelease(next.spec, good.spec)) {
     const patch = { ...next, slotReleases: undefined, ...keepAsPrevious(good) }
@@ -226,7 +243,7 @@ export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
   for (const task of listSlots(tx, service).flatMap((tasks) => listFillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })
-    // An unhealthy task may run on after its verdict.
+    // An unhealthy task may keep running after the update has judged it as failed.
     const isStuck = isLive(task) ? task.verdict === 'failed' : hasFailed(task)
     if (specVersion === service.specVersion && isStuck) tx.update('tasks', id, { requested: { retry: true } })
   }

@@ -5,6 +5,7 @@ import { findService } from '../lookup.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
+/** Implements `Control.removeService`. Removing a stack's last service also deletes the stack's deployment history. */
 export function removeService(tx: Tx, { id: ref }: { readonly id: string }): void {
   const service = findService(tx, ref)
   const stack = getStackName(service)

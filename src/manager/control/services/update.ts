@@ -119,7 +119,8 @@ export function rollbackService(
       )
     }
     const { spec, specVersion } = revision
-    // A repeat must neither run a job again, nor make this spec the previous one.
+    // If the same rollback was just done, do nothing. A retried request must not run a job again, or overwrite the
+    // previous spec.
     const isRepeat =
       kept.at(-1)?.replacedBy === 'rollback' &&
       isDeepStrictEqual(withCommonAccessRules(tx, service.spec, spec), service.spec)
@@ -141,8 +142,8 @@ export function rollbackService(
 }
 
 /**
- * Applies a new spec to a service, and saves the old spec as a revision. It ends a stop, because Docker's CLI would
- * otherwise wait forever for the tasks.
+ * Applies a new spec to a service, and saves the old spec as a revision. It also starts a stopped service, because
+ * Docker's CLI would otherwise wait forever for the tasks.
  */
 function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
@@ -166,7 +167,8 @@ function renameContainers(tx: Tx, service: Service, before: ServiceSpec): void {
   if (name === before.Labels?.[containerNameLabel]) return
   const isConfined = service.spec.Labels?.[confinedLabel] !== undefined
   for (const task of tx.tasks.by('service', service.id)) {
-    // A deployer's name must not pass for an administrator's (see `findExplicitName`).
+    // A restricted user (deployer) has set this name. Keep it off tasks that an administrator started, where it would
+    // be trusted as the administrator's choice (see `findExplicitName`).
     if (isConfined && !(confinedLabel in task.serviceAnnotations.labels)) continue
     if (!isActiveTask(task) || isTaskDirty(service, task, tx.nodes.get(task.nodeId))) continue
     const { [containerNameLabel]: _before, ...others } = task.serviceAnnotations.labels
@@ -195,7 +197,7 @@ function planUpdate(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args:
       specVersion: args.version,
       registryAuth: chooseRegistryAuth(service, args),
     }),
-    // Only the release of a deployment waits for the services that it depends on.
+    // `depends_on` delays only stack deployments, so the update of a single service does not wait.
     ...(!isSameRelease(spec, service.spec) && { waitsFor: undefined }),
   }
 }
@@ -226,7 +228,8 @@ function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): vo
 }
 
 /**
- * Rolls a service back. Its site keeps the access rules of both specs, so that a rollback never admits more clients.
+ * Rolls a service back. If Skep's reverse proxy serves the service, the HTTP access restrictions of both specs apply
+ * afterwards, so that a rollback never admits more clients.
  */
 const rollBackProtected: typeof rollBackTo = (tx, service, next, message) => {
   checkKeepsProtection(tx, service.spec, next.spec)

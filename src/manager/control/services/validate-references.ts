@@ -1,3 +1,5 @@
+// Validates the secrets and configs that a service spec refers to.
+
 import { badSpec } from '../../../model/errors.js'
 import type { ContainerSpec, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'

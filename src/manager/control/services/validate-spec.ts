@@ -40,12 +40,16 @@ export function validateServiceSpec(spec: ServiceSpec): asserts spec is WithName
   validateCron(spec)
 }
 
-/** Refuses addresses that would limit only ports in host mode, because those are open at all addresses. */
+/**
+ * Refuses a `skep.publish-addr` label that tries to limit a host-mode port, because such a port is always open on all
+ * of the host's addresses.
+ */
 function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void {
   const entries = readValidLabel(Labels, publishAddrLabel) ?? []
   const ports = endpoint?.Ports ?? []
   const hasMeshPort = ports.some(({ PublishMode }) => PublishMode !== 'host')
-  // Beside a port of the routing mesh, only an entry with its own number means a port in host mode.
+  // If the service also has a routing mesh port, entries without a port number are meant for that port. So check only
+  // the entries that name a port.
   const addressesOf = publishAddrsOfPorts(
     hasMeshPort ? entries.filter((entry) => /^\d.*=/.test(entry)) : entries,
   )
@@ -60,7 +64,8 @@ function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void
 }
 
 /**
- * Refuses a new path in `skep.data` that protects nothing, because a typo would leave the data as scratch.
+ * Refuses a new path in the label `skep.data` if no named volume or bind mount is there. The label marks the mounts
+ * that a task must not start without, so a typo would silently leave the data unprotected.
  * @param before the service's current spec. A path may stay in the label after its mount was removed.
  */
 export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void {

@@ -1,3 +1,7 @@
+// Deploys a whole stack in one transaction: its networks, configs, secrets and services. This only writes the specs and
+// adds a history entry. The control loops then roll the services out, and decide whether the deployment has worked. A
+// dry run executes the same code, and rolls the transaction back.
+
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
@@ -88,7 +92,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     return { ...change, note: `stays protected by ${describeAccessRules(specs[index] ?? {})}` }
   })
 
-  // Find the services that were switched off, and that this deployment has started or removed.
+  // Find the services that were stopped or scaled to zero, and that this deployment has started or removed.
   const resumed: string[] = []
   const removed: string[] = []
   for (const { id, spec } of switchedOff) {
@@ -124,7 +128,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
 
 /**
  * Names the services that a rollback must not start: those that a user has stopped or scaled to zero, even if the
- * interrupted deployment has started them. If that covers the whole stack, the services that return stay stopped too.
+ * interrupted deployment has started them. If the whole stack is stopped, the services that the rollback recreates stay
+ * stopped too.
  */
 function findStoppedByUser(
   tx: Tx,
@@ -137,7 +142,7 @@ function findStoppedByUser(
   const isOff = (service: Service) => {
     const { Name } = service.spec
     if (service.isStopped || resumed.includes(Name)) return true
-    // A rollback does undo the `replicas: 0` of a deployment.
+    // If a deployment, and not a user's command, has set `replicas: 0`, the rollback undoes that.
     return isSwitchedOff(service) && !deployed.some((spec) => spec.Name === Name && isSwitchedOff({ spec }))
   }
   const services = tx.services.by('stack', stack)
@@ -146,7 +151,11 @@ function findStoppedByUser(
   return services.filter(isOff).map(({ spec }) => spec.Name)
 }
 
-/** Makes the specs of a rollback as strict as their services are now. @throws as `checkKeepsProtection`. */
+/**
+ * Adds the services' current HTTP access restrictions to the specs of a rollback, so that a rollback never admits more
+ * clients.
+ * @throws as `checkKeepsProtection`.
+ */
 function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[]): readonly ServiceSpec[] {
   const current = tx.services.by('stack', stack).map(({ spec }) => spec)
   const findNamesake = (spec: ServiceSpec, others: readonly ServiceSpec[]) =>

@@ -1,3 +1,5 @@
+// Manages the configs and secrets of a stack during a deployment. A "file" is either of the two.
+
 import { createHmac } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
@@ -17,6 +19,7 @@ import { nameConflict } from './ownership.js'
 import { listRollbackTargets } from '../../policy/revisions.js'
 import { hasSameContent } from '../replace-file.js'
 
+/** The configs or the secrets of a deployment, after `placeFiles` has found or created them. */
 export interface PlacedFiles {
   readonly changes: readonly StackChange[]
   /** IDs of the configs or secrets in this deployment. */

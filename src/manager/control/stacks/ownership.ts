@@ -40,7 +40,10 @@ export function formatOwner(visibility: Visibility, stack: string | undefined): 
   return visibility.includes(stack) ? `stack ${stack}` : 'another stack'
 }
 
-/** Whether a deployer's transaction must leave a service as it is, because it has an administrator's settings. */
+/**
+ * Whether the transaction must leave a service unchanged. That is so if a deployer (a user who is limited to its
+ * stacks) runs it, and the service has settings that only an administrator may set, such as a bind mount.
+ */
 export function isOffLimits(tx: Tx, spec: ServiceSpec): boolean {
   return tx.byDeployer && findObstacleToDeployer(tx, spec) !== undefined
 }

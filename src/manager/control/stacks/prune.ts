@@ -1,4 +1,5 @@
-// Pruning comes last, so that a failed deployment leaves the old services running.
+// Removes the services and networks that a stack no longer lists, and removes whole stacks. A deployment normally
+// defers its removals until it has succeeded, so that a failed deployment leaves the old services running.
 import { createHash } from 'node:crypto'
 import { byText } from '../../../env/order.js'
 import { getStackVisibility } from '../../../model/access/visibility.js'
@@ -26,8 +27,8 @@ import { forgetRemovedStack } from '../stack-history.js'
 import { outdatedError } from '../../../model/errors.js'
 
 /**
- * Plans what becomes of the services that a stack no longer lists. It removes at once only those that are in a new
- * service's way, and those that have never run.
+ * Handles the services that a stack no longer lists. It removes a service at once only if a new service needs its
+ * route, port or data, if it has never run, or if the new stack has no services. Other removals are deferred.
  */
 export function* dropServices(
   tx: Tx,
@@ -93,6 +94,7 @@ export function findNeededResource(
   return listClaims(view, { spec }).find((claim) => taken.includes(claim) && !shared.includes(claim))
 }
 
+/** Describes what a service needs exclusively: its published ports, the host's network, and its writable mounts. */
 function listClaims(
   view: View,
   { spec, endpoint }: Pick<Service, 'endpoint'> & { readonly spec: ServiceSpec },
@@ -107,7 +109,10 @@ function listClaims(
   return claims
 }
 
-/** Removes the old services from a node if a new task waits only for what they reserve there. */
+/**
+ * Removes services ahead of their deferred pruning, if a new task cannot be scheduled only because they reserve the
+ * resources that it needs.
+ */
 export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
   const activeTasks = ({ id }: { readonly id: string }) => tx.tasks.by('service', id).filter(isActiveTask)
   const old = deployment.attempt.pruned
@@ -142,7 +147,10 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
   })
 }
 
-/** An administrator may have changed a service since a deployer asked to prune it. */
+/**
+ * Says why a deployer (a user who is limited to its stacks) may no longer prune this service: an administrator may have
+ * changed it since the deployment began.
+ */
 function findObstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
   const service = view.services.get(id)
   if (service === undefined || getStackName(service) !== stack || !attempt.byDeployer) return undefined
@@ -156,7 +164,8 @@ export function removeStack(
   return writeOrPreview(context, dryRun, (tx) => {
     const basis = hashObjects(tx, name)
     const changes = [...removeObjects(context, tx, name)]
-    // Once the objects are gone, the request may be repeated for the volumes that are left.
+    // If no object is left to remove, accept an outdated plan. The client may repeat the request to delete the
+    // remaining volumes.
     const removesObjects = changes.some(({ action }) => action === 'remove')
     if (planned !== undefined && planned !== basis && removesObjects)
       throw outdatedError('stack', name, 'basis', 'the plan was made')

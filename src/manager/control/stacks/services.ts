@@ -60,7 +60,8 @@ export function applyServices(
   const planned = specs.map((sent) => attributeErrors(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = findRenewedServices(tx, planned, dependencies)
-  // An administrator's service gets neither the deployer's login nor a retry. Access control refuses any other change.
+  // A deployer (a user who is limited to its stacks) may not change a service with administrator-only settings. So such
+  // a service gets neither the deployer's registry login nor a retry. Access control refuses any other change.
   const offLimits = new Set<string>()
   for (const { name, existing } of planned) {
     if (existing !== undefined && isOffLimits(tx, existing.spec)) offLimits.add(name)
@@ -104,11 +105,11 @@ export function applyServices(
 
   const changes = planned.map(writeService)
   // Check ports and routes only after all services are updated, because they may move from one service to another.
-  // Retries come last too, because they depend on which services are awaited.
+  // Retries come last too, because they depend on which services others wait for with `service_completed_successfully`.
   return changes.map(finishService)
 }
 
-/** Ends the failure of a service's last update, and leaves the start to the user. */
+/** Keeps a service stopped until the user starts it, and clears the status of its failed update. */
 function keepStopped(tx: Tx, service: Service): Partial<StackChange> {
   if (isPaused(service) || isRollback(service)) tx.update('services', service.id, { updateStatus: undefined })
   if (!service.isStopped) stopService(tx, service)
@@ -148,14 +149,17 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
 }
 
 /**
- * Whether a migration gets a new release after a rollback. Its last task may have that release already, but a user may
- * have restored the data since (`deployments/undo.test.ts`).
+ * Whether a database migration (a service that runs to completion) is deployed again after a rollback. It then needs a
+ * new task, even if its last task ran the same spec, because a user may have restored the database since.
  */
 function migratesAgain(tx: Tx, { existing, spec }: PlannedService): boolean {
   return existing?.isComplete === true && mustComplete(tx, existing) && !isSameRelease(spec, existing.spec)
 }
 
-/** Whether the new spec takes an address from a published port. Compares addresses and subnets as text. */
+/**
+ * Whether the new spec closes a published port on a host address where it was open (label `skep.publish-addr`).
+ * Compares addresses and subnets as text.
+ */
 function losesAddress({ existing, spec }: PlannedService): boolean {
   if (existing === undefined) return false
   const before = publishAddrsOfPorts(parseNetworkLabels(existing.spec.Labels).publishAddr)
@@ -242,6 +246,7 @@ function getRegistry({ TaskTemplate: task }: ServiceSpec): string {
   return parseImageReference(task?.ContainerSpec?.Image ?? '')?.domain ?? ''
 }
 
+/** Skips the port check of a single service. `applyServices` checks the ports once all services are written. */
 const checkedLater = (): void => undefined
 
 function applyService(
@@ -316,12 +321,13 @@ function keepDeployedValues(spec: ServiceSpec, { spec: before }: Service): Servi
 }
 
 /**
- * Has the orchestrator start the service's slots that are down or stopped, and resumes a paused update. The spec stays as
- * it is, so the other slots keep their tasks.
+ * Asks the orchestrator to start the service's replicas that are down or stopped, and resumes a paused update. The spec
+ * stays as it is, so the other replicas keep their tasks.
  * @returns how this shows in the deployment's plan.
  */
 function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
-  // Each deployment runs a set-up script again, also after a rollback.
+  // A service that exits by itself, and that no other service waits for, is a set-up script. Each deployment runs it
+  // again, even if a rollback has marked it as complete.
   if (service.isComplete && !mustComplete(tx, service))
     return retrySlots(tx, tx.update('services', service.id, { isComplete: undefined }))
   const tasks = planRetry(tx, service)

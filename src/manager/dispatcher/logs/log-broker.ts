@@ -81,7 +81,9 @@ export class LogBroker {
     )
   }
 
-  /** An unexpected error ends only its own subscription, whose reader gets it. */
+  /**
+   * Runs `work` on each subscription. An unexpected error ends only that subscription, and its reader gets the error.
+   */
   #each(subscriptions: Iterable<LogSubscription>, work: (subscription: LogSubscription) => void): void {
     for (const subscription of subscriptions) {
       try {
@@ -111,7 +113,10 @@ export class LogBroker {
     })
   }
 
-  /** Returns the subscription with this name, or none: frames may still be in flight after the reader has left. */
+  /**
+   * Returns the subscription that a node's message belongs to, as a list of one or none. `name` has the form
+   * `SUBSCRIPTION.REQUEST`. Messages may still arrive after the reader has left, or after a newer request to the node.
+   */
   #current(nodeId: string, name = ''): readonly LogSubscription[] {
     const subscription = this.#subscriptions.get(name.slice(0, name.indexOf('.')))
     return subscription?.isCurrent(nodeId, name) === true ? [subscription] : []

@@ -79,6 +79,7 @@ export class LogCursors {
     return this.#cursors.has(taskId)
   }
 
+  /** Advances the cursors past a batch that has arrived. */
   took({ positions, messages }: LogBatch): void {
     for (const [taskId, position] of positions ?? []) this.#cursors.set(taskId, new LogCursor(position))
     let taskId: string | undefined

@@ -31,7 +31,9 @@ interface NodeStream {
 
 /** Total flow-control window of a subscription, divided among its nodes. `windowLimits` bounds each node's share. */
 const allWindowsBytes = 32 * 1024 * 1024
-/** Replaces it for a viewer or deployer, which may open many streams and read none of them. */
+/**
+ * The smaller total window for a user who is not an administrator, who could open many streams and read none of them.
+ */
 const userWindowsBytes = 128 * 1024
 const windowLimits = { leastBytes: 16 * 1024, mostBytes: 1024 * 1024 }
 /** A node with more unread log data than this many windows is ignoring flow control, so its stream is closed. */

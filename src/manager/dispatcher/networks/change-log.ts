@@ -6,7 +6,10 @@ interface Entry {
 /** The log keeps between this many entries and twice as many. A node that is further behind gets the whole table. */
 const keptEntries = 512
 
-/** Records which rows of a network table changed in recent revisions, so that nodes can be sent deltas. */
+/**
+ * Records which entries (endpoints, services or nodes) of the overlay network state changed in recent revisions, so
+ * that nodes can be sent deltas. A revision is the Raft index of a commit.
+ */
 export class ChangeLog {
   readonly #entries: Entry[] = []
   /** The log has every change made after this revision. Older changes may have been dropped. */

@@ -15,8 +15,9 @@ export interface ClaimConflict {
 }
 
 /**
- * Resolves conflicts between nodes that report the same data path address or WireGuard key. Without this, a node could
- * cut off another by reporting that node's address. Normally the node that reported it first wins, unless it is down.
+ * Resolves conflicts between nodes that report the same data path address (where overlay traffic is sent) or WireGuard
+ * key. Without this, a node could cut off another by reporting that node's address. Normally the node that reported it
+ * first wins, unless it is down.
  */
 export class Claims {
   readonly #view: View

@@ -23,7 +23,10 @@ export interface NetworkListener {
   onTables(nodeId: string): void
   /** Called when the task has drained and can be stopped. */
   onDrained(taskId: string): void
-  /** Called when rows were rebuilt after an error. They have no new revision, so nodes need the complete tables. */
+  /**
+   * Called when part of the network state was rebuilt after an error. That creates no new revision, so nodes need the
+   * complete state again.
+   */
   onRepaired(): void
 }
 
@@ -95,7 +98,9 @@ export class NetworkFeed {
     this.#errors.stop()
   }
 
-  /** Builds an object's rows again, after an error. The ID may belong to any of four tables. */
+  /**
+   * Rebuilds the network state of one object after an error. The ID may be that of a network, service, task or node.
+   */
   #reread(id: string): void {
     const { networks, services, tasks, nodes } = this.#view
     const network = networks.get(id)

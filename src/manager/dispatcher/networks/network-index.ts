@@ -35,8 +35,9 @@ export interface Effect {
 const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], conflicts: [] })
 
 /**
- * An in-memory index of the endpoints and services in each overlay network. It is updated incrementally as the store
- * commits changes. Its `set*` methods are idempotent.
+ * An in-memory index of the endpoints and services in each overlay network. The leader sends each node the parts that
+ * it needs for DNS and load balancing. Each network has a "table", with one "row" per service and per task endpoint.
+ * The index is updated incrementally as the store commits changes. Its `set*` methods are idempotent.
  */
 export class NetworkIndex {
   /** True once the index has been populated from the store. Until then, nothing from it may be sent to nodes. */
@@ -56,13 +57,16 @@ export class NetworkIndex {
   readonly #claims: Claims
   readonly #conflicts = new Map<string, ClaimConflict>()
   readonly #onLoopback = new Set<string>()
-  /** The IDs of the services that may have `listKeptPorts`. Those depend on all other services. */
+  /**
+   * The IDs of the services that may still publish ports of an earlier spec (`listKeptPorts`). Any other service can
+   * take such a port over, so these are recomputed whenever a service changes.
+   */
   readonly #withEarlierEndpoints = new Set<string>()
   #effect = noEffect()
 
   /**
-   * @param tryKey catches the errors of one object. Its old row is then dropped, because it may lead to another
-   * container by now.
+   * @param tryKey catches an error in building one object's row. The old row is then dropped, because its address may
+   * belong to another container by now.
    */
   constructor(view: View, revision: number, tryKey = noBoundary) {
     this.#tryKey = tryKey
@@ -196,7 +200,7 @@ export class NetworkIndex {
     for (const task of this.#view.tasks.by('network', id)) this.setTask(task.id, task)
   }
 
-  /** @param earlier the service as it was before the commit, if that has changed it. */
+  /** @param earlier the service as it was before the commit, if the commit has changed it. */
   setService(id: string, service: Service | undefined, earlier = service): void {
     if (service?.earlierEndpoints === undefined) this.#withEarlierEndpoints.delete(id)
     else this.#withEarlierEndpoints.add(id)
@@ -221,7 +225,7 @@ export class NetworkIndex {
         for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
     }
     this.#setNetworks(id, now)
-    // A task's row says how its release differs from the service.
+    // A task's row records how the task's ports and aliases differ from its service's, so rebuild those rows too.
     if (hasChanged && service !== undefined)
       for (const task of this.#view.tasks.by('service', id)) this.setTask(task.id, task)
   }
@@ -262,7 +266,10 @@ export class NetworkIndex {
     for (const rival of rivals) this.#setRow(rival, this.#nodes.get(rival))
   }
 
-  /** Updates all nodes after a change of the swarm's settings. Their claims depend on its encryption. */
+  /**
+   * Updates all nodes after the data path port or the encryption has changed. Encryption decides whether two nodes may
+   * share an address.
+   */
   #rereadNodes(): void {
     for (const node of this.#view.nodes.unsorted()) this.setNode(node.id, node)
     for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)

@@ -126,8 +126,7 @@ export function buildEndpointRow(
     serving,
   }
   if (serviceId !== undefined) row.serviceId = serviceId
-  // A task whose health check has given up counts as started: it gets connections if no other task serves, as under
-  // Compose.
+  // An unhealthy task counts as started. It then gets connections if no other task serves, as it would under Compose.
   if (isPending) row.phase = isRunning(task) || status.failure === 'unhealthy' ? 'started' : 'starting'
   if (!isDesired(task) && isOutOfService(node)) row.isGivenUp = true
   if (parent !== undefined)
@@ -135,7 +134,8 @@ export function buildEndpointRow(
   if (isProxy(labels)) row.isProxy = true
   if (attachment.networkId !== proxyNetwork.id) return row
 
-  // All stacks share the proxy network, so it has no DNS names. Instead, the proxy needs to know the task's sites.
+  // The proxy network connects Skep's reverse proxy to the services that it serves. All stacks share it, so it has no
+  // DNS names. Instead, the proxy needs the task's HTTP routes.
   row.names = []
   row.routes = parseRoutes(labels)
   row.createdMs = createdClusterMs(task)
@@ -148,8 +148,8 @@ export function buildEndpointRow(
 }
 
 /**
- * Returns the aliases and ports in which a task's release differs from its service's row, as during an update. Nodes
- * then send the task only the traffic that its own release expects.
+ * Returns the aliases and ports in which a task differs from its service's row. That happens during an update, while
+ * the task still runs an earlier spec. Nodes then send the task only the traffic that its own spec expects.
  */
 function findReleaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
   const missingAliases = listAliases(service, attachment.networkId).filter(
@@ -163,7 +163,7 @@ function findReleaseDifferences(task: Task, attachment: TaskNetwork, service: Se
   })
 }
 
-/** Returns the ports of a task's release in the routing mesh. */
+/** Returns the routing mesh ports of the spec that the task runs. */
 function listMeshPorts(task: Task, service: Service): readonly PortConfig[] | undefined {
   if (task.endpoint === undefined) return undefined
   // After a rollback, the swarm may have chosen other numbers for the same ports. Then the service's numbers count.
@@ -176,7 +176,10 @@ function listMeshPorts(task: Task, service: Service): readonly PortConfig[] | un
   return ports.filter(isOfMesh)
 }
 
-/** Whether the task is prepared to replace one that has served, and shows no sign of trouble. */
+/**
+ * Whether the task is about to replace one that has served requests: its container is prepared, and it shows no sign of
+ * trouble.
+ */
 function takesOverSoon(task: Task): boolean {
   const { state, err } = task.status
   // A server without any open port may only be slow to start.
@@ -229,7 +232,7 @@ export function networksOfService(service: Service): ReadonlySet<string> {
 /**
  * Returns what agents need to know about a service on one network. Returns undefined if the service is not allocated
  * yet, or if this is the ingress network and the service publishes no ports on it.
- * @param kept the service's `listKeptPorts`.
+ * @param kept the ports that only an earlier spec of the service publishes (`listKeptPorts`).
  */
 export function buildServiceRow(
   service: Service,
@@ -267,8 +270,8 @@ export function buildServiceRow(
 }
 
 /**
- * Returns the `skep.publish-addr` entries of the ports that only an earlier release publishes. The new spec may have
- * dropped them, which must not open these ports on all addresses.
+ * Returns the `skep.publish-addr` entries of the ports that only an earlier spec publishes. The new spec may have
+ * dropped these entries, and without them the ports would open on all host addresses.
  */
 function listKeptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
   return kept.flatMap((port) => {

@@ -21,13 +21,16 @@ export interface RelayLinkHost {
   onClosed(link: RelayLink): void
 }
 
-/** The leader's end of a connection from a relaying manager. Each channel in it carries the connection of one node. */
+/**
+ * The leader's end of a connection from a follower that relays agent sessions (see `session-relay.ts`). The connection
+ * is multiplexed: each channel carries the session of one node.
+ */
 export class RelayLink {
   readonly #env: Env
   readonly #connection: Connection
   readonly #host: RelayLinkHost
   readonly #channels = new Map<number, RelayedConnection>()
-  /** The session of the relaying manager's own agent. That agent may also use another manager. */
+  /** The session of the relaying manager's own agent. Undefined if that agent is connected through another manager. */
   #own: RelayedConnection | undefined
 
   constructor(env: Env, connection: Connection, host: RelayLinkHost) {
@@ -36,7 +39,8 @@ export class RelayLink {
     this.#host = host
     connection.onMessage((data) => this.#receive(data))
     connection.onClose((_code, reason) => {
-      // Only the other nodes need time to find another manager.
+      // The relaying manager's own agent has probably died with it. The other agents get `RelayGone`, which gives them
+      // extra time to connect to another manager.
       this.#own?.ended(CloseCode.Broken, reason)
       this.#end(CloseCode.RelayGone, reason)
     })

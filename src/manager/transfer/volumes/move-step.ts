@@ -1,3 +1,8 @@
+// Carries out volume moves, and restores from backups, on the leader. The store records each move's state:
+// - A move goes through `checking`, `stopping` (its tasks), `copying` and `installing`.
+// - A restore has `copying` before `stopping`, so its tasks keep running during the download.
+// The files first go into a staging volume on the target node. `installing` then puts them in the real volume's place.
+
 import type { TSchema } from 'typebox'
 import { observed } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
@@ -58,7 +63,7 @@ export interface MoverContext extends SuccessorContext {
 }
 
 /**
- * Has a node fill the staging volume of a restore from a backup.
+ * Makes a node download one volume or path from a backup into its staging volume.
  * @param report gets the bytes of this source that are done, and their total.
  * @returns the size of the files in bytes.
  */
@@ -87,7 +92,7 @@ export class MoveStep {
 
   /**
    * Runs the current step of the volume move, and stores the next state. The move fails if a node refuses the step.
-   * @param ageMs the time since the move began. Only an installation may outlast `maxTransferMs`.
+   * @param ageMs the time since the move began. After `maxTransferMs`, the move fails, unless it is already installing.
    * @throws {Error} if the step must be retried. Until then, the move's `error` field shows the reason.
    */
   async run(ageMs: number): Promise<void> {
@@ -135,7 +140,8 @@ export class MoveStep {
 
   /**
    * Checks for problems that would make the move fail, before any task is stopped.
-   * @param dryRun is for a move that is not in the store. Other planned moves take `reservedBytes` on its target.
+   * @param dryRun set to check a move that is not in the store. `reservedBytes` is the space that other planned moves
+   * will take on the same target.
    * @returns the bytes that the target needs.
    */
   async check(dryRun?: { readonly reservedBytes: number }): Promise<number> {
@@ -176,7 +182,7 @@ export class MoveStep {
     await this.#update({ state: 'copying', totalBytes: size.bytes, error: undefined })
   }
 
-  /** Gets the files of a restore. The tasks keep running until all are verified. */
+  /** Downloads the files of a restore. The tasks keep running until all files are verified. */
   async #fetch({ snapshot, sources }: VolumeRestore): Promise<void> {
     const { env, store, fetchFiles } = this.#context
     const { id: moveId, to, replace } = this.#move
@@ -194,7 +200,7 @@ export class MoveStep {
       const size = await fetchFiles(node, { ...source, snapshot, moveId }, report)
       bytes += size
     }
-    // The checks before the transfer may be hours old.
+    // Check the target again, because the checks before the download may be hours old.
     for (const { name, labels } of sources) {
       const size = { bytes: 0, inodes: 0 }
       await this.#checkTarget({ moveId, name, labels, replace, size })
@@ -210,7 +216,8 @@ export class MoveStep {
     this.#mustBeReady(to)
     const { view } = this.#context.store
     const arriving = [...volumes]
-    // After an outage, a task may also mount lost data that a later restore brings.
+    // After a node was lost, a task may also mount other lost data, which a later restore will bring. Do not require
+    // that data yet.
     if (this.#move.outage !== undefined) {
       for (const copy of view.localVolumes.unsorted()) {
         if (copy.users.length > 0 && isMissing(view, copy)) arriving.push(copy.source)
@@ -246,7 +253,8 @@ export class MoveStep {
     const replicas = findCopy(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
     for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
       if (task.desiredState > TaskState.Running || !replicas.includes(replicaName(task))) continue
-      // The slot goes on with its current task's release, so a candidate need not fit.
+      // Skip the new task of an unfinished update (a candidate). After the move, the replica continues with its current
+      // task's spec.
       if (isCandidate(task)) continue
       const obstacles = await obstaclesOn(env, store, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue
@@ -296,7 +304,8 @@ export class MoveStep {
         await sleep(env, stopPollMs, this.#signal)
       }
     }
-    // A lost node cannot report that its tasks have stopped, so a restore waits until they must have.
+    // A lost node cannot report that its tasks have stopped. So a restore waits until that node's leases on the data
+    // have expired, by which time the node has stopped those tasks itself.
     const mayWrite = (view: View) =>
       wasGone && (!isGone(view) || listSourceCopies(view, this.#move).some(isLeased))
     if (mayWrite(store.view)) await this.#update({ error: undefined })
@@ -364,7 +373,9 @@ export class MoveStep {
     })
   }
 
-  /** The volumes and paths that get a staging volume. A directory brings its subdirectories along. */
+  /**
+   * The volumes and paths to transfer. Omits a path below another moved path, because the parent directory includes it.
+   */
   get #filled(): readonly string[] {
     const { restore, volumes } = this.#move
     if (restore !== undefined) return restore.sources.map(({ name }) => name)
