@@ -1,4 +1,4 @@
-// Skep's additions to Docker's swarm. Only the entry points of `skepd` and `skep` import this list.
+// The list of optional features that Skep adds to Swarm mode. Only the entry points of `skepd` and `skep` import it.
 export { backups } from './backups/index.js'
 export { csi } from './csi/index.js'
 export { discovery } from './discovery/index.js'

@@ -1,3 +1,5 @@
+// Helpers for time series that have no timestamps: evenly spaced values, with the newest last.
+
 /** Adds up series of measurements. They may differ in length, so they are aligned at their last, newest value. */
 export function addSeries(parts: readonly (readonly number[])[]): readonly number[] {
   const length = Math.max(0, ...parts.map((part) => part.length))

@@ -1,3 +1,7 @@
+// The RPCs that copy images between nodes without a registry. A few "storage nodes" keep each image as OCI blobs in
+// skepd's own blob store, and other nodes load it from there into their engine. An image is named by the digest of its
+// config. A "pinned" image is a registry's `NAME@DIGEST`, which a node asks for after a failed pull.
+
 import { Type, type Static } from 'typebox'
 import { DigestSchema as Digest } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
@@ -5,7 +9,9 @@ import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc
 
 /** A node responds to `transfer-image` within this time, even if it is still copying. */
 export const transferPollMs = 2000
-/** With the default size of chunks, receiving a blob takes a quarter more CPU time. */
+/**
+ * The chunk size of blob streams. With the RPC layer's default size, receiving a blob takes a quarter more CPU time.
+ */
 export const blobChunkBytes = megabytes
 
 const NodeId = Type.String({ maxLength: 64 })
@@ -15,9 +21,9 @@ const Digests = Type.Array(Digest)
 const TransferRequestSchema = Type.Object({
   image: Digest,
   manifest: Type.Optional(Digest),
-  /** `store` makes the node a storage node. With `both`, it stores the blobs as they pass to its engine. */
+  /** Where the image goes: into the engine, into the blob store (which makes the node a storage node), or both. */
   into: Type.Enum(['engine', 'store', 'both']),
-  /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
+  /** The ID of the storage node to fetch from. Without it, the node uses only what it has, or replies `missing`. */
   source: Type.Optional(NodeId),
 })
 export type TransferRequest = Static<typeof TransferRequestSchema>
@@ -58,7 +64,7 @@ export const imageCalls = {
     reply: TransferStateSchema,
     limits: { ...small, timeoutMs: 20_000, perPeer: 32 },
   }),
-  /** Stores an image that has Skep's tag in the engine, or waits if the node is already storing it. */
+  /** Copies an image from the node's engine into its blob store, or waits if the node is already doing that. */
   store: defineNodeCall({
     name: 'store-image',
     request: Type.Object({ image: Digest }),
@@ -73,7 +79,10 @@ export const imageCalls = {
     limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
     streams: { output: true, stallMs: 60_000, chunkBytes: blobChunkBytes },
   }),
-  /** Looks for a pinned image in the engine: by the result of `hashImageName`, or as a copy with this cache key. */
+  /**
+   * Asks whether the node's engine has a pinned image. `nameHash` is the `hashImageName` of its `NAME@DIGEST`.
+   * `cacheKey` finds a copy that came from another node, and so has lost that name.
+   */
   offer: defineNodeCall({
     name: 'offer-image',
     request: Type.Object({ nameHash: Digest, cacheKey: Digest }),
@@ -101,7 +110,7 @@ export const imageCalls = {
   }),
 }
 
-/** A node fetches a blob through a manager, because nodes cannot reach workers. */
+/** A node fetches a blob from the storage node `source` through a manager, because only managers can call workers. */
 export const fetchBlobCall = defineCall({
   name: 'fetch-blob',
   callers: ['manager', 'worker'],

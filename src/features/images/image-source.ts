@@ -5,9 +5,11 @@ export type EngineImage = Omit<FoundImage, 'nodeId'>
 
 export interface FindOptions {
   /**
-   * Why the caller needs the image. `plan` only looks it up. `adopt` lets tasks start from the image, but stores
-   * nothing. The others make this node a storage node. `stage` keeps the image for an hour, so that a deployment can
-   * follow.
+   * Why the caller needs the image:
+   * - `plan` only looks it up, for a dry run.
+   * - `adopt` tags it so that tasks can start from it, but does not copy it into the blob store yet.
+   * - `deploy` also copies it into this node's blob store, from which other nodes can fetch it.
+   * - `stage` is like `deploy`, but keeps the image for an hour, so that a deployment can follow.
    */
   readonly use: 'plan' | 'adopt' | 'stage' | 'deploy'
   /** Called with the size of each chunk that is stored. */
@@ -19,7 +21,10 @@ export interface PinnedOptions extends Pick<FindOptions, 'onProgress'> {
   readonly verify: (image: EngineImage) => void
 }
 
-/** Gives the manager and the API routes access to the images on their own node. `NodeImages` implements it. */
+/**
+ * Gives the manager and the API routes access to the images on their own node: those in the engine, and those in
+ * skepd's blob store. `NodeImages` on the worker's side implements it.
+ */
 export abstract class ImageSource {
   /**
    * Looks up an image of the engine by tag or ID.
@@ -33,7 +38,11 @@ export abstract class ImageSource {
    * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `imageLimit`.
    */
   abstract receive(archive: AsyncIterable<Buffer>, isLimited?: boolean): Promise<string>
-  /** Like `receive`, for a pinned image from another node. The engine does not get it. @throws also what `verify` throws. */
+  /**
+   * Like `receive`, for a registry's image that another node supplies after a failed pull. It goes only into the blob
+   * store, not into the engine.
+   * @throws also the errors of `verify`.
+   */
   abstract receivePinned(archive: AsyncIterable<Buffer>, options: PinnedOptions): Promise<EngineImage>
   /**
    * Streams a blob of an image that this node holds. Each chunk is valid only until the next one is requested.

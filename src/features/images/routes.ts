@@ -10,6 +10,10 @@ import { serve } from '../../routes/serve.js'
 
 const progressEveryMs = 2000
 
+/**
+ * The API routes that put an image into this manager's blob store, from which other nodes can fetch it without a
+ * registry. The image comes from the manager's engine, or from an uploaded archive.
+ */
 export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
   // Lets `skep deploy` show the progress of a step that can take minutes.
   serve(app, storeImageOperation, async (request, reply) => {
@@ -22,7 +26,7 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
     const report = (end = {}) => stream.write(`${JSON.stringify({ storedBytes, ...end })}\n`)
     const store = async () => {
       const found = await images.find(name, { use: 'plan' })
-      // An image that a deployment already uses needs no grace period.
+      // An image that the swarm already knows does not need the long grace period of `stage`.
       const use = view.localImages.get(found?.digest) === undefined ? 'stage' : 'deploy'
       return images.find(name, { use, onProgress: (bytes) => (storedBytes += bytes) })
     }
@@ -36,7 +40,8 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
     return reply
   })
 
-  // A deployer can get an image into the swarm only through this route.
+  // A deployer, who may change only one stack and has no access to the engine, can add an image only through this
+  // route.
   serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
     const { control } = await access.manager()
     access.attempt = { action: `upload image ${stack}`, stack }

@@ -1,3 +1,6 @@
+// The RPCs with which a node attaches a standalone container (`docker run --network`) to a swarm network. The managers
+// reserve the container's addresses in an "attachment": a task that belongs to no service.
+
 import { Type, type Static, type TSchema } from 'typebox'
 import type { NetworkIdentity } from '../../manager/control/attachments.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'

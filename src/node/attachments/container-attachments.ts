@@ -54,9 +54,9 @@ interface Entry {
 }
 
 /**
- * Manages this node's standalone containers in swarm networks. A container holds its addresses and DNS names only while
- * it runs. This class decides when to reconcile a container: around user requests, after engine events, and in periodic
- * sweeps.
+ * Manages this node's standalone containers (`docker run --network`) in swarm networks. The managers reserve a
+ * container's addresses and DNS names in an "attachment", but only while it runs. This class decides when a
+ * `Reconciler` brings the two in line: around user requests, after engine events, and in periodic sweeps.
  * Behaviour: moby daemon/container_operations.go, findAndAttachNetwork; daemon/cluster/networks.go.
  */
 export class ContainerAttachments {

@@ -1,3 +1,5 @@
+// Rewrites the body of `POST /containers/create` for a standalone container that names swarm networks.
+
 import { ownValue } from '../../env/own.js'
 import type { NetworkIdentity } from '../../manager/control/attachments.js'
 import type { CreateBody, EndpointSettings } from '../../worker/engine/types.js'
@@ -16,7 +18,7 @@ export interface SplitEndpoints {
 
 /**
  * Splits a create request's endpoints into those on swarm networks and those on the engine's own networks.
- * @param found the swarm networks, keyed by the name or ID that the user wrote. One network may appear under both.
+ * @param swarmNetworks keyed by the name or ID that the user wrote. One network may appear under both.
  */
 export function splitEndpoints(
   body: CreateBody,

@@ -1,3 +1,6 @@
+// Reads from the engine's inspect data which swarm networks a standalone container is configured to join, and compares
+// that with its "attachments": the tasks in which the managers reserve its addresses. Does no I/O.
+
 import { withoutPrefix } from '../../model/networks/ip.js'
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
 import type {

@@ -5,7 +5,8 @@ import { badRequest } from '../../model/errors.js'
 import type { SplitEndpoints } from './create-body.js'
 import { requestLabel, type ContainerRequest } from './requests.js'
 
-// Podman has no network plugins, so its containers start in a namespace that Skep has already connected to the network.
+// Standalone containers in swarm networks on Podman. Podman has no network plugins, so such a container starts in a
+// network namespace that Skep has already connected to the network.
 
 /** A swarm network that has been set up on this node for one container, with the addresses reserved for it. */
 export interface PreparedNetwork {

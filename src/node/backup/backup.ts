@@ -126,8 +126,8 @@ function listCertificateFiles(
 }
 
 /**
- * Encrypts the key file with `key` instead of `unlockKey`. Also resets `kekVersion`, the version of the unlock key that protects the
- * file. After a restore, any unlock key of the cluster then counts as newer than `key`, and replaces it.
+ * Encrypts the key file with `key` instead of `unlockKey`. Also resets `kekVersion`, the version of the unlock key that
+ * protects the file. After a restore, any unlock key of the cluster then counts as newer than `key`, and replaces it.
  */
 function relockKeyFile(keyText: string, unlockKey: Buffer | undefined, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, unlockKey)

@@ -15,7 +15,7 @@ import { tryParseJson } from '../../model/text/json.js'
 
 const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
-  /** The writer's `epoch`. */
+  /** The `epoch` of the skepd that wrote the backup: the version of its data format. */
   version: Type.Integer(),
   /** The highest cluster version that the writer supported. */
   clusterVersion: Type.Optional(Type.Integer()),

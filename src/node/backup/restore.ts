@@ -13,7 +13,8 @@ const fileNames: readonly string[] = [
 ]
 
 /**
- * Unpacks a backup into an empty swarm directory. The directory must still be marked as incomplete.
+ * Unpacks a backup into an empty swarm directory. The caller must have marked the directory as incomplete, so that the
+ * next start deletes the files of an interrupted restore.
  * @throws {SwarmError} InvalidArgument if the archive is not a backup or is incomplete.
  */
 export async function unpackBackup(

@@ -1,3 +1,6 @@
+// A stack starts on a newly built image while only one manager's engine has it, because compressing the layers is slow.
+// The leader then has that manager copy the image into its blob store, from which other nodes can fetch it.
+
 import type { WorkQueue } from '../../../env/work-queue.js'
 import { acceptsImageCalls, recordStorageNode } from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError } from '../../../model/errors.js'

@@ -31,8 +31,8 @@ const slowMs = 60_000
 /** The most nodes that store one image at once. Without a limit, retries of a slow transfer would spread it to every node. */
 const maxNewStorageNodes = 2
 /**
- * A new service's tasks appear just after its image. So a transfer into the store that is younger than this is restarted as
- * a transfer into both store and engine.
+ * A new service's tasks appear just after its image. So if a node's transfer into its blob store is younger than this
+ * when a task needs the image there, it is restarted as one transfer into both the blob store and the engine.
  */
 const replaceWithinMs = 1000
 const transferBackoff = { firstMs: 2000, maxMs: 60_000 }
@@ -48,7 +48,11 @@ const failuresUntilRejection = 3
 const confirmedForMs = 5000
 const tickEveryMs = 1000
 
-/** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
+/**
+ * Control loop that copies locally built images to the nodes that need them: into the engines of nodes with tasks, and
+ * into the blob stores of the "storage nodes" that keep them for the swarm. `plan.ts` chooses the transfers. They are
+ * slow, so they run in the background.
+ */
 export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {
     const context: ImageContext = { env, store, getCallee }
@@ -100,7 +104,7 @@ export function createImageLoop(getCallee: ImageContext['getCallee'], ownNodeId:
         ageMs: nowMs - transfer.startedAtMs,
       }))
       if (running.some(({ image }) => image === desired.image)) return false
-      // Do not let transfers into the store use up the limit, because a task may need an image.
+      // Do not let transfers into the blob store use up the limit, because a task may be waiting for another image.
       const isSecondIntoStore = desired.into === 'store' && running.some(({ into }) => into === 'store')
       const limits = isSecondIntoStore ? { ...transferLimits, maxConcurrent: 1 } : transferLimits
       return mayStartTransfer(limits, running, getOwner(desired))

@@ -15,12 +15,16 @@ const getSupply = memoize(
     new ImageSupply(manager, { nodeId: manager.nodeId, images: getImageSource(manager) }),
 )
 
+/**
+ * The manager's side of copying images between nodes without a registry: the control loop, the RPCs that nodes call,
+ * the pinning of `skep.image=local` to a digest, and the findings for `skep status`.
+ */
 export const imagesOnManager: ManagerPart = {
   loops: ({ getCallee, nodeId }) => [createImageLoop(getCallee, nodeId)],
   calls: ({ onLeader, started }) => [
     handleStream(fetchBlobCall, async (request, { caller, signal }) => {
       const manager = started()
-      // The leader has allowed this call only a moment ago.
+      // The leader has only just recorded the transfer that permits this call, and a follower's store may lag.
       await manager.readBarrier()
       const server = { view: manager.view, getCallee: manager.getCallee, images: getImageSource(manager) }
       const nodeIds = { own: manager.nodeId, caller: requireNode(caller).nodeId }

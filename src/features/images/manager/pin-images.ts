@@ -99,7 +99,7 @@ async function pinAll(
   return { specs, found: images.length === 0 ? {} : { images } }
 }
 
-/** Stores an image that has lost its storage nodes again, if this manager's engine still has it. */
+/** If no live node has the image in its blob store, copies it there again from this manager's engine, if possible. */
 async function restoreIfLost(
   { view, nodeId, images }: ImageFinder,
   known: LocalImage,
@@ -130,7 +130,7 @@ async function find(
     // the image up by digest first, and then by its tag, if it has one.
     references.push(localImageTag(digest), digest)
     const hasTag = parseImageReference(name)?.tag !== undefined
-    // A deployer must not reach the engine's other images by their names.
+    // A deployer, who may change only one stack, must not reach the engine's other images by their names.
     const isConfined = Labels?.[confinedLabel] !== undefined
     if (!isConfined) references.push(hasTag ? name : `${name}@${digest}`)
   }

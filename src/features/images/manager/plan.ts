@@ -1,3 +1,7 @@
+// Decides which images to copy to which nodes. Does no I/O. A "storage node" keeps an image in skepd's blob store for
+// the whole swarm, while an engine's copy is only a cache. A "pinned" image is a registry's `NAME@DIGEST` that the
+// swarm has copied after a failed pull. Its "cache key" is a hash of that name and its owner.
+
 import { listStoppedTasks } from '../../../manager/data/moves.js'
 import {
   acceptsImageCalls,
@@ -33,7 +37,10 @@ export interface ImageUse {
   readonly digests: ReadonlySet<string>
   /** The images of `listRecentSpecs`, which engines keep too. */
   readonly recent: ReadonlySet<string>
-  /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
+  /**
+   * The current images of jobs, stopped services and services without replicas. No failing task would reveal their
+   * loss.
+   */
   readonly idle: ReadonlySet<string>
   /**
    * The images that are kept only in case their registry is down. One storage node is enough, because other nodes have
@@ -43,7 +50,7 @@ export interface ImageUse {
   /** Whether any record has cache keys. */
   readonly hasCacheKeys: boolean
   readonly serviceIds: ReadonlySet<string>
-  /** The owner of each image's transfers, by digest. */
+  /** The owner of each image, by digest. Owners take turns at transfers, so that one stack cannot starve the others. */
   readonly owners: ReadonlyMap<string, string>
 }
 

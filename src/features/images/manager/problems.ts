@@ -1,3 +1,6 @@
+// Reports in `skep status` on locally built images, which no registry has. The swarm keeps each of them on a few
+// "storage nodes", and loses it if all of these are down.
+
 import { getLocalDigest, minStorageNodes } from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Node, type Service } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/text/shell.js'

@@ -39,8 +39,10 @@ interface Import {
 }
 
 /**
- * Serves the nodes that ask the leader for an image. The leader first gets a pinned image from a node that has pulled
- * it, verifies it, and becomes its storage node. The image loop then copies it like a built image.
+ * Serves the nodes that ask the leader for an image, usually because a pull has failed.
+ * For a registry's image with a digest (a "pinned" image), the leader first fetches it from a node that has pulled it
+ * earlier, verifies it, and keeps it in its own blob store. The image loop then copies it to the asking node, as it
+ * does with a locally built image.
  */
 export class ImageSupply {
   readonly #context: ImageContext
@@ -160,7 +162,8 @@ export class ImageSupply {
     const { env, store, getCallee } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
     const genuine = [...listProvenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
-    // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has no proof.
+    // A manager needs no proof, because it can run anything on any node anyway. Its engine may have no manifest to
+    // show, if it has pushed the image rather than pulled it.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")
     const image = await withDeadline(env, importMs, async (signal) => {
@@ -191,8 +194,8 @@ interface BlobServer {
 }
 
 /**
- * Returns a storage node's stream of a blob for the calling node. The storage node checks that the blob belongs to the
- * image.
+ * Returns the stream of a blob that the calling node wants from the storage node `source`. This manager reads its own
+ * copy, or relays the stream. The storage node checks that the blob belongs to the image.
  * @throws {SwarmError} PermissionDenied unless the leader is copying the image to the caller.
  */
 export async function serveBlob(

@@ -6,12 +6,15 @@ import type { ImageContext } from './transfer.js'
 import { hasImages, listAllowedImages, type ImageUse } from './plan.js'
 
 export const sweepEveryMs = 60_000
-/** The sweep interval for a node with an unused or idle image. */
+/** The shorter sweep interval for a node with an image that is unused, or whose service may have no running task. */
 const soonMs = 10_000
 /** The limit for sweeps that began in the last `soonMs`. Older ones do not count, because they may never end. */
 const maxSweeps = 4
 
-/** Periodically sends nodes the list of images in use, and records which images they still have. */
+/**
+ * The leader's garbage collection for images that Skep has copied between nodes. In a "sweep", it sends a node the list
+ * of images in use. The node deletes the others, and reports which ones it still has.
+ */
 export class Sweeper {
   readonly #context: ImageContext
   /** Runs the sweeps, by node ID. A key is ready when its sweep has ended, so that the next node gets its turn. */

@@ -21,7 +21,11 @@ const minProgressBytes = 2 ** 20
 /** The time limit of an attempt with one source. */
 const maxTransferHours = 6
 
-/** One attempt to copy an image to a node. It checks whether the node has it already, then tries each storage node. */
+/**
+ * One attempt of the leader to get an image onto a node. It first checks whether the node has the image already. Then
+ * it tells the node to fetch it from each storage node (a node that keeps the image's blobs) in turn, and polls the
+ * progress.
+ */
 export class ImageTransfer {
   readonly desired: DesiredTransfer
   /** Monotonic time. */
@@ -68,7 +72,7 @@ export class ImageTransfer {
     for (const { node } of ranked.sort((a, b) => a.rank - b.rank)) {
       this.#source = node
       try {
-        // This entry allows the node to fetch the blobs.
+        // The entry in `transfers` is also the node's permission to fetch the blobs.
         await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
         if (await this.#transfer(image)) return
       } catch (error) {

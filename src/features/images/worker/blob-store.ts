@@ -15,13 +15,14 @@ export type ImageEnv = Env & Pick<IoEnv, 'files'>
 
 /** While it writes a blob, the store checks the free space again after this many bytes. */
 const freeSpaceStepBytes = 256 * 1024
-/** A blob that was hashed this recently still comes from memory, so hashing it again would not test the disk. */
+/** A blob that was hashed this recently is still in the page cache, so hashing it again would not test the disk. */
 const trustedForMs = 60_000
 
 /**
- * The images that this node holds for the swarm. `blobs/HEX` has each layer, config and manifest under its SHA-256.
- * `index/HEX` names the manifest of the image with that config. A blob gets its name only after it is hashed and
- * flushed, and an image only after all its blobs. So a power loss leaves no damaged image.
+ * The images that this node keeps on disk for other nodes to fetch. `blobs/HEX` has each layer, config and manifest
+ * under its SHA-256. `index/HEX` names the manifest of the image whose config has that digest.
+ * A blob gets its file name only after it is hashed and flushed, and an image its index entry only after all its blobs.
+ * So a power loss leaves no damaged image.
  */
 export class BlobStore {
   readonly #env: ImageEnv

@@ -35,11 +35,11 @@ interface Removal {
 }
 
 /**
- * The swarm's images in this node's engine. Tasks wait for Skep's tag, and an image gets it only after its layers are
- * flushed.
- *
- * A power loss during a pull can leave layers with empty files, which the engine would reuse. So `unflushed/HEX` marks
- * each layer from the engine's request until the flush.
+ * Manages the images that Skep puts into this node's engine: loads, tags and removes them. Tasks wait for Skep's own
+ * tag (`localImageTag`), and an image gets that tag only after its layers are flushed to disk.
+ * A power loss during a pull can leave layers with empty files, which the engine would reuse. So a marker file
+ * `unflushed/HEX` exists for each layer from the engine's request until the flush. A marker that is left after a
+ * restart makes the next pull replace the layer.
  */
 export class EngineCache {
   readonly #env: ImageEnv
@@ -73,7 +73,10 @@ export class EngineCache {
     await this.#tagging.run(() => this.#images.tag(id, localImageTag(digest)))
   }
 
-  /** Tags a copy as the registry's image with this cache key. */
+  /**
+   * Tags a copied image so that tasks find it in place of the registry's image with this cache key. Only a real pull
+   * could give it the registry's `NAME@DIGEST`.
+   */
   tagWithCacheKey(digest: string, cacheKey: string): Promise<void> {
     return this.#tagging.run(() => this.#images.tag(localImageTag(digest), localImageTag(cacheKey, 'pinned')))
   }

@@ -132,8 +132,8 @@ export class EngineImages {
   }
 
   /**
-   * The containerd store keeps the layers of an interrupted pull for hours, or until the next prune. So this runs a
-   * prune whose filter matches no image.
+   * Deletes the layers of interrupted pulls, which the containerd store keeps for hours or until the next prune. It
+   * runs a prune whose filter matches no image.
    */
   async dropInterruptedPulls(): Promise<void> {
     if (await this.usesConfigDigestsAsIds()) return

@@ -16,7 +16,9 @@ import {
   type RegistrySession,
 } from './registry.js'
 
-/** Moves images between skepd and its engine. */
+/**
+ * Moves images between skepd and its container engine. A "push" reads an image from the engine, and a "pull" adds one.
+ */
 export interface EngineLink {
   /** @throws the error of `target` or of the engine. */
   push(image: ImageDetails, target: PushTarget, signal: AbortSignal): Promise<void>

@@ -25,7 +25,10 @@ import {
 } from './manifest.js'
 import type { PullSource, PushTarget } from './registry.js'
 
-/** Converts between blobs and the archives of `docker save`. Behaviour: moby/docker-image-spec, v1.3. */
+/**
+ * Converts between OCI blobs and the tar archives of `docker save` and `docker load`.
+ * Behaviour: moby/docker-image-spec, v1.3.
+ */
 
 const listingName = 'manifest.json'
 const listingShape = new Shape(

@@ -4,6 +4,10 @@ import { fetchBlobCall, requestImageCall } from '../calls.js'
 import type { FetchBlob } from './transfer-job.js'
 import { NodeImages } from './node-images.js'
 
+/**
+ * The worker's side of copying images between nodes without a registry. It connects `NodeImages` to the agent and to
+ * the managers.
+ */
 export const imagesOnWorker: NewWorkerPart = (context) => {
   const { env, engine, containers, swarmDirectory, managers, stopping } = context
   const fetchBlob: FetchBlob = async (request, signal) => {

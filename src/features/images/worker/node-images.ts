@@ -41,7 +41,11 @@ interface Push {
   readonly listeners: Set<FindOptions['onProgress']>
 }
 
-/** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
+/**
+ * Manages the images that this node shares with the swarm without a registry. It moves them between the engine and
+ * skepd's own blob store, from which other nodes fetch them, and handles the leader's calls to copy and remove them.
+ * "Storing" an image means copying it into the blob store. "Skep's tag" in the engine tells tasks that it is ready.
+ */
 export class NodeImages extends ImageSource {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.transfer, (request) => this.#transfer(request)),
@@ -227,7 +231,10 @@ export class NodeImages extends ImageSource {
     return describe(stored)
   }
 
-  /** See `Dependencies.requestImage`. */
+  /**
+   * Gets an image into the engine through the leader. @returns false if no node has it. See
+   * `Dependencies.requestImage`.
+   */
   async request(
     key: string,
     ask: () => Promise<RequestState>,

@@ -1,3 +1,6 @@
+// When a node cannot pull a pinned image (`NAME@DIGEST`), it can get the image from another node that has it. This file
+// has both ends: the node that asks the leader, and the node that offers its copy.
+
 import { sleep, type Env } from '../../../env/env.js'
 import { tryOr } from '../../../env/expected-errors.js'
 import type { Files } from '../../../env/io.js'

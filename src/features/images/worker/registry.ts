@@ -18,7 +18,7 @@ import {
   type ManifestFile,
 } from './manifest.js'
 
-/** The one repository of the registry. Its name marks the references that a crash has left in the engine. */
+/** The only repository of the registry. Its name also identifies the references that a crash has left in the engine. */
 export const repository = 'skep-transfer'
 
 /** The image that an engine may pull. */
@@ -57,8 +57,9 @@ const maxUnauthenticated = 256
 const route = new RegExp(`^/v2/${repository}/(blobs/uploads|blobs|manifests)/([\\w:.-]*)$`)
 
 /**
- * A registry on loopback for this node's engine. It listens only during a push or pull. Each of them has a random
- * password, which only the engine gets, and which is good for only that image.
+ * A minimal image registry on 127.0.0.1, through which this node's engine pushes images to skepd and pulls them from
+ * it. It listens only during a push or pull. Each push or pull has a random password, which only the engine gets, and
+ * which is valid only for that image.
  * Behaviour: opencontainers/distribution-spec, as far as Docker and Podman use it.
  */
 export class LoopbackRegistry {

@@ -10,7 +10,10 @@ import { repository, type PullSource, type PushTarget } from './registry.js'
 
 const configPrefix = 'simulated image '
 
-/** Moves the images of a simulated engine. Such an image has no layers, and its config names its ID. */
+/**
+ * The `EngineLink` for the simulated engine, which runs no containers. A simulated image has no layers, and its config
+ * is only a text with its ID.
+ */
 export class SimulatedLink implements EngineLink {
   readonly #world: SimWorld
 

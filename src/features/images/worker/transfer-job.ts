@@ -25,7 +25,10 @@ export interface TransferContext {
 /** A transfer ends if no leader has asked about it for this long. That is enough for an election. */
 const abandonedMs = 30_000
 
-/** Copies one image into this node's engine, its blob store, or both. It fetches only the blobs that are missing there. */
+/**
+ * Copies one image from another node into this node's engine, into skepd's blob store, or both. It fetches only the
+ * blobs that are missing there. The leader starts the job, and polls it until it ends.
+ */
 export class TransferJob {
   readonly request: TransferRequest
   readonly #context: TransferContext

@@ -13,8 +13,8 @@ const maxFailures = 3
 const beat = 'beat'
 
 /**
- * Requests the URL of `skep.notify.heartbeat` regularly while the swarm has no problem. The monitoring service behind
- * it raises an alarm when the requests stop.
+ * A dead man's switch: requests the URL of `skep.notify.heartbeat` regularly while the swarm has no problem. The
+ * monitoring service behind that URL raises an alarm when the requests stop.
  */
 export function createHeartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {

@@ -4,6 +4,9 @@ import { LeaderLossNotifier } from './leader-loss.js'
 import { notifyLoop } from './notify-loop.js'
 import { findHeartbeatProblems, notifyProblems } from './problems.js'
 
+/**
+ * The manager's side of notifications: the webhook for problems, the heartbeat, and the notice that there is no leader.
+ */
 export const notificationsOnManager: ManagerPart = {
   loops: (manager) => [notifyLoop(manager, manager.web), createHeartbeatLoop(manager, manager.web)],
   watchLeader: (env, node) => new LeaderLossNotifier(env, node),

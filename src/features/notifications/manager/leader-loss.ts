@@ -13,8 +13,8 @@ const key = 'leader'
 const noLeader = noLeaderProblem()
 
 /**
- * Announces that the swarm has no leader. The store accepts no writes then, so each remaining manager sends its own
- * notification.
+ * Posts to the webhook of `skep.notify` when the swarm has lost its leader, and when it has one again. Without a
+ * leader, the store accepts no writes and no control loop runs, so each remaining manager sends its own notification.
  */
 export class LeaderLossNotifier implements LeaderWatch {
   readonly #env: Pick<IoEnv, 'web'> & Env

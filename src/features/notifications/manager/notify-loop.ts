@@ -15,7 +15,7 @@ import { cutText } from '../../../wire/index.js'
 import { announceAfterMs, checkEveryMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 import { undeliveredId } from './problems.js'
 
-/** These two limit the size of the cluster object. */
+/** These two limits keep the cluster object small, in which the announced problems are stored. */
 const maxAnnounced = 1000
 const maxTextLength = 200
 const delivery = 'delivery'
@@ -26,6 +26,7 @@ interface Changes {
   readonly ended: NotifyState['announced']
 }
 
+/** A problem is announced once per topic. The topic stays the same when a problem's ID changes with its details. */
 const getTopic = ({ id, topic }: Problem) => topic ?? id
 
 /**

@@ -1,3 +1,5 @@
+// Formats a notification about the swarm's problems, and posts it to the webhook of `skep.notify`.
+
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { Web, WebRequest } from '../../../env/web.js'

@@ -1,3 +1,5 @@
+// The problems that `skep status` shows when the notification webhook or the heartbeat URL cannot be reached.
+
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'

@@ -13,7 +13,7 @@ const SavedUsageSchema = Type.Object({
   services: Type.Array(Type.Object({ id: Type.String(), series: SeriesSchema })),
   diskHistory,
 })
-/** The history that one run of skepd leaves for the next. */
+/** The history that skepd saves to disk when it stops, and continues after its next start. */
 export type SavedUsage = Spec<typeof SavedUsageSchema>
 export const savedUsageShape = new Shape(SavedUsageSchema)
 

@@ -149,7 +149,7 @@ export class UsageSampler {
 
   async #recordDisk(): Promise<void> {
     const disk = await this.diskSpace()
-    // The samples have no timestamps, so the series cannot have a gap.
+    // The samples have no timestamps, so the series cannot show a gap. After a failed measurement, it starts again.
     const samples = disk === undefined ? [] : [...this.#diskHistory, disk.totalBytes - disk.freeBytes]
     this.#diskHistory = samples.slice(-usageSteps / stepsPerMinute)
   }
