@@ -1,5 +1,6 @@
-// A deployment removes an old service early if a new one needs its port, route or data, as when `web` is renamed to
-// `app`. The old service is then "displaced". This file recreates it if the deployment fails.
+// A deployment normally removes obsolete services last. But it removes one early if a new service needs its port, route
+// or data, as when `web` is renamed to `app`. The old service is then "displaced", and the new one is its "successor".
+// This file recreates the displaced services if the deployment fails.
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { getStackVisibility } from '../../model/access/visibility.js'
@@ -21,9 +22,9 @@ import { stopService } from '../policy/stop-service.js'
 import { listDeployedServices, findLastGoodDeployment, type Attempted } from '../policy/deployments.js'
 
 /**
- * Recreates the displaced services of a halted deployment, and clears `Attempt.displaced`. If the swarm refuses such a
- * service, this logs a warning and does not try again.
- * @param write runs a transaction, unless another attempt has begun.
+ * Recreates the displaced services of a failed deployment, and clears `Attempt.displaced`. If a service is refused by
+ * the usual checks, this logs a warning and does not try again.
+ * @param write runs a transaction, unless the stack has been deployed again meanwhile.
  */
 export async function settleDisplaced(
   env: Env,
@@ -54,7 +55,8 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
   const lastGood = findLastGoodDeployment(tx, deployment)
   if (lastGood === undefined) return
   const deployed = listDeployedServices(tx, deployment)
-  // The features' checks must not mistake this write for an administrator's.
+  // A deployer is a user who is restricted to certain stacks. The admission checks must apply that user's restrictions
+  // to this write too, and not treat it as an administrator's.
   if (byDeployer) tx.visibility = getStackVisibility(lastGood.stack)
 
   for (const storedSpec of lastGood.services) {
@@ -88,7 +90,10 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
 interface Conflicts {
   /** The new services that use a port, a route or data of the displaced service. */
   readonly successors: readonly Service[]
-  /** The successors that would conflict with it even without their ports and routes, for example over a volume. */
+  /**
+   * The successors that would conflict with the displaced service even without their ports and routes, for example over
+   * a volume.
+   */
   readonly rivals: readonly Service[]
 }
 
@@ -108,7 +113,7 @@ function mayReturn(
   deployment: Attempted,
   lastGood: Deployment,
 ): boolean {
-  // Only a new service that has failed, or is blocked by the failure, gives way.
+  // A successor gives way only if it is new in this deployment, and has failed or still waits for a dependency.
   for (const successor of successors) {
     const name = successor.spec.Name
     const isCulprit = name === deployment.attempt.cause?.serviceName

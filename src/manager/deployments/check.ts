@@ -1,7 +1,9 @@
+// The extension point through which other parts of Skep can fail a deployment although its tasks are healthy.
+// `init-check.ts` is an example.
 import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 
-/** A deployment with some of its healthy services. */
+/** The input of a check: a deployment, and the services to check. The tasks of these services are healthy. */
 export interface StableDeployment {
   readonly deployment: Deployment
   readonly services: readonly Service[]
@@ -11,7 +13,7 @@ export interface StableDeployment {
 
 export interface CheckFailure {
   readonly cause: DeploymentCause
-  /** True fails the deployment. Otherwise it keeps running, and the leader asks again. */
+  /** If true, the deployment fails. Otherwise it keeps running, and the leader repeats the check. */
   readonly isFinal: boolean
 }
 

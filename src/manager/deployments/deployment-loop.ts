@@ -1,3 +1,6 @@
+// A deployment is one `skep deploy` of a stack. This control loop watches it and stores its verdict: done, failed or
+// superseded. A deployment is done when its tasks are healthy (`verdict.ts`) and the additional checks pass
+// (`check.ts`). After a failure, the loop keeps watching the stack until it works again.
 import { isDeepStrictEqual } from 'node:util'
 import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -48,7 +51,7 @@ export function createDeploymentLoop(
   return ({ env, store, newQueue }) => {
     const { view, clock } = store
     const queue = newQueue()
-    /** By stack. */
+    /** The deployments that are being watched, by stack name. */
     const open = new Map<string, OpenAttempt>()
 
     function track(stack: string): void {
@@ -81,7 +84,8 @@ export function createDeploymentLoop(
           if (isSameAttempt) change(tx, judge(tx, deployment, tx.clusterMs))
         })
 
-      // The clean-up after a failure comes first.
+      // First clean up after a failure: recreate the services that the deployment has removed, and stop those that it
+      // has started.
       if (attempt.isHalted && attempt.displaced !== undefined)
         return settleDisplaced(env, parts, deployment, write)
       if (planStopAgain(view, stack).length > 0) return write((tx) => stopAgain(tx, stack))
@@ -100,7 +104,7 @@ export function createDeploymentLoop(
         })
       }
 
-      // It is still running. Its new tasks may need resources that an obsolete service reserves.
+      // The deployment is still running. Its new tasks may need resources that an obsolete service reserves.
       if (attempt.pruned.length === 0) return
       await write((tx, latest) => {
         if (latest.state === 'running') pruneToFreeResources(tx, deployment)
@@ -184,7 +188,7 @@ function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict
   return judgeRepair(view, deployment, nowMs)
 }
 
-/** Stores the result of the features' checks for a deployment whose tasks are healthy. */
+/** Stores the result of the additional checks for a deployment whose tasks are healthy. */
 function storeResult(tx: Tx, deployment: Attempted, failure: CheckFailure | undefined): void {
   const { id, attempt } = deployment
   if (attempt.state !== 'running') {

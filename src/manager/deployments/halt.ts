@@ -13,7 +13,8 @@ import {
 } from '../policy/deployments.js'
 
 /**
- * Pauses the updates of a failed deployment's other services.
+ * After one service of a deployment has failed, pauses the updates of the deployment's other services, so that their
+ * remaining replicas keep the version that works.
  * @param culprit the name of the service that has failed.
  * @returns false if the failure is no reason to halt, so that the other services keep updating.
  */
@@ -24,11 +25,14 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
   if (isOptional) return false
-  // The culprit was broken before. It must not block every later deployment of its stack.
+  // The deployment did not change the culprit, so the culprit was broken already. It must not block every later
+  // deployment of its stack.
   if (!hasChanged(deployment, culprit)) return false
 
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of listDeployedServices(tx, deployment)) {
+    // If a deployer (a user restricted to certain stacks) has deployed, skip the services that this user may not
+    // change.
     if (attempt.byDeployer && findObstacleToDeployer(tx, service.spec) !== undefined) continue
     if (service.spec.Name === culprit || !hasSlotsLeftToUpdate(tx, service)) continue
     tx.update('services', service.id, {

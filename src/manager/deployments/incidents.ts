@@ -58,7 +58,7 @@ function diedDuring(attempt: Attempt, task: Task): boolean {
   return task.status.state === TaskState.Failed && isDuring(attempt, statusTimeMs(task))
 }
 
-/** Whether the death of a task is no news to the user. */
+/** Whether a task's failure need not be reported, because the user already knows about it. */
 function isExpectedDeath(view: View, attempt: Attempt, task: Task): boolean {
   // The cause of a failed deployment already explains why its new tasks died.
   if (attempt.state === 'failed') return createdClusterMs(task) >= attempt.startedAtMs

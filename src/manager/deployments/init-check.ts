@@ -1,3 +1,5 @@
+// Database images, such as PostgreSQL's, run their init scripts only on an empty data directory. If a script fails, the
+// next start skips the scripts, and the database looks healthy although it is only half initialized.
 import { createdClusterMs } from '../../model/objects.js'
 import { slowStartMs } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'

@@ -1,4 +1,5 @@
-// Runs the features' checks on the services of one deployment.
+// Runs the additional checks (`DeploymentCheck`) on the healthy services of one deployment, and rolls back a site (a
+// service behind the HTTP proxy) whose new version responds only with errors.
 import { mapLimit } from '../../env/map-limit.js'
 import type { Service } from '../../model/objects.js'
 import { isSite } from '../../model/services/sites.js'
@@ -10,7 +11,7 @@ import { listDeployedServices, hasChanged, type Attempted } from '../policy/depl
 import type { CheckFailure, DeploymentCheck } from './check.js'
 import { judgeService } from './service-verdict.js'
 
-/** A node accepts only a few concurrent probes. */
+/** How many services are checked at the same time. A node accepts only a few concurrent probes. */
 const servicesAtOnce = 2
 
 interface ServiceFailure extends CheckFailure {
@@ -19,14 +20,14 @@ interface ServiceFailure extends CheckFailure {
 }
 
 /**
- * Runs the checks for one deployment, and remembers which changed services have a result. Only memory holds that. So if
- * the leader changes after the deployment has failed, the new leader rolls no further service back.
+ * Runs the checks for one deployment, and remembers which of the changed services have been checked. That is kept only
+ * in memory. So if the leader changes after the deployment has failed, the new leader rolls back no further services.
  */
 export class ReleaseChecks {
   /** The deployment as it was when this leader first saw it. */
   readonly #begun: Attempted
   readonly #checks: readonly DeploymentCheck[]
-  /** The names of the changed services without a result. */
+  /** The names of the services that the deployment has changed, and whose checks have no final result yet. */
   readonly #untried = new Set<string>()
   /** When each service was first checked, by its name. All times are cluster time. */
   readonly #firstMs = new Map<string, number>()

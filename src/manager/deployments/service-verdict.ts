@@ -1,3 +1,6 @@
+// Decides whether a change of one service has worked, has failed, or is still in progress. `verdict.ts` combines these
+// results for a stack's deployment, and the API reports them for commands that act on a single service. A release is
+// one version of the service's spec. For the stages `serving` and `watched`, see `orchestrator/status/stage.ts`.
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import type { Service, Task } from '../../model/objects.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -61,7 +64,7 @@ export function judgeService(
   if (state === 'paused' || stage === 'failed')
     return { state: 'failed', cause: explainFailure(view, service, nowMs) }
   if (stage === 'watched' && state !== 'updating' && state !== 'pending') return done
-  // An earlier stage can be reached while the update still monitors its tasks.
+  // A caller that waits only for an earlier stage need not wait for the update's monitor period.
   if (until !== 'watched' && hasReached(view, service, until, nowMs)) return done
   return running
 }
@@ -99,7 +102,7 @@ function isBlockedByFailure(view: View, service: Service): boolean {
 
 /**
  * Decides whether a stop, a start, a restart or a scaling has worked. If an earlier update of the service has failed,
- * a running replica counts whichever release it has.
+ * any running replica counts, whether it runs the old or the new release.
  * @param nowMs cluster time.
  */
 export function judgeReplicas(view: View, service: Service, nowMs: number): ReleaseVerdict {
@@ -120,7 +123,7 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
 /** Returns the stage that `judgeReplicas` waits for. Only a release that has not worked yet needs the monitor period. */
 function chooseReplicaStage(view: View, service: Service): Stage {
   if (isRollback(service)) return 'serving'
-  // A restart that applies an edited file is an update too.
+  // The service is in an update, so wait for the monitor period. That includes a restart that applies an edited file.
   if (service.good !== undefined || isUpdating(service)) return 'watched'
   const hasDeploymentFailed = findOpenDeployment(view, getStackName(service))?.attempt.state === 'failed'
   if (hasDeploymentFailed && !hasProvenRelease(view, service)) return 'watched'

@@ -1,4 +1,5 @@
-// A deployment starts the services that a user had stopped. If it fails, this file stops them again.
+// A deployment starts the services that a user had stopped, and lists them in `Attempt.resumed`. If the deployment
+// fails, this file stops those services again.
 import type { Service } from '../../model/objects.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import { isActiveTask, isAssigned, isServing } from '../../model/tasks/task-predicates.js'
@@ -25,8 +26,8 @@ export function stopAgain(tx: Tx, stack: string): void {
 }
 
 /**
- * Lists the services that a stack's failed deployment has started, and that can stop now. A new release that is still
- * starting may be migrating its data, so neither it nor its dependencies stop yet.
+ * Lists the services that a stack's failed deployment has started, and that can stop now. A changed service that is
+ * still starting may be migrating its data, so neither that service nor its dependencies stop yet.
  */
 export function planStopAgain(view: View, stack: string): readonly Service[] {
   const deployment = findOpenDeployment(view, stack)
@@ -43,13 +44,17 @@ export function planStopAgain(view: View, stack: string): readonly Service[] {
   return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !neededIds.includes(id))
 }
 
-/** Whether a new release has failed the deployment. An optional service does not count, nor one that was broken before. */
+/**
+ * Whether the deployment has failed because of a new spec. The failure of an optional dependency does not count, nor
+ * that of a service that was broken before.
+ */
 function hasFailedRelease(view: View, deployment: Attempted): boolean {
   const { state, isHalted, cause } = deployment.attempt
   if (isHalted) return true
   const [culprit] = view.services.by('name', cause?.serviceName.toLowerCase())
   if (state !== 'failed' || culprit === undefined || hasChanged(deployment, culprit.spec.Name)) return false
-  // The culprit is unchanged. It still counts if its release comes from an earlier deployment that failed too.
+  // This deployment did not change the failed service. The failure still counts if the service's spec comes from an
+  // earlier deployment that failed too.
   const lastGood = findLastGoodDeployment(view, deployment)
   return lastGood !== undefined && !hasNamedRelease(view, lastGood, culprit)
 }

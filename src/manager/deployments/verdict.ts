@@ -1,3 +1,5 @@
+// Computes the verdict on a stack's deployment (running, done, failed or superseded) by combining the verdicts on its
+// services (`service-verdict.ts`). Writes nothing.
 import { groupBy } from '../../env/group-by.js'
 import { foreignService } from '../../model/access/visibility.js'
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
@@ -17,9 +19,10 @@ import {
 } from './service-verdict.js'
 
 /**
- * Decides from the store whether a running deployment has worked. After `done`, the features' checks must pass too.
+ * Decides from the store whether a running deployment has worked. After the result `done`, the caller must still run
+ * the additional checks (`check.ts`).
  * @param nowMs cluster time.
- * @param until the stage that all replicas must reach.
+ * @param until the stage that all replicas must reach. `watched` means that they have passed the monitor period.
  */
 export function judgeDeployment(
   view: View,
@@ -47,7 +50,8 @@ export function judgeDeployment(
   if (verdict.state === 'failed') {
     const culprit = servicesByName.get(verdict.cause.serviceName)
     const hasRolledBack = culprit !== undefined && hasAutoRollback(view, culprit) && !isPaused(culprit)
-    // The verdict tells the user what runs now, so it waits for the rollbacks of the other services too.
+    // The failure report tells the user which versions run now, so wait until the other services' rollbacks have ended
+    // too.
     if (hasRolledBack && services.some((service) => isAutoRollbackRunning(view, service, nowMs)))
       return running
   }
@@ -93,7 +97,10 @@ export function judgeRepair(view: View, deployment: Attempted, nowMs: number): R
   return pickWorst(services.map((service) => judgeService(view, service, nowMs)))
 }
 
-/** Returns the first verdict that is failed or superseded. Without one, the result is done once all are done. */
+/**
+ * Returns the first verdict that is failed or superseded. Otherwise returns `running` if any verdict is, or else
+ * `done`.
+ */
 export function pickWorst(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   const failure = verdicts.find((verdict) => 'cause' in verdict)
   if (failure !== undefined) return failure
@@ -120,7 +127,7 @@ function findMemoryCause(view: View, deployment: Attempted): DeploymentCause | u
       const culprit = newTasksOnNode.find((task) => createdClusterMs(task) <= statusTimeMs(victim))
       if (culprit === undefined) continue
 
-      // A deployer must not learn the names in other stacks.
+      // Hide the name of another stack's service, because the reader may be restricted to this stack.
       const victimName = labels[stackLabel] === deployment.stack ? name : foreignService
       return {
         kind: 'memory',
@@ -133,8 +140,8 @@ function findMemoryCause(view: View, deployment: Attempted): DeploymentCause | u
 }
 
 /**
- * Whether the kernel has killed a task from before `sinceMs` (cluster time) because its node ran out of memory. A task
- * with a memory limit does not count, because it may just have exceeded that.
+ * Whether the kernel has killed a task that was created before `sinceMs` (cluster time), because its node ran out of
+ * memory. A task with a memory limit does not count, because it may just have exceeded its own limit.
  */
 export function isCrowdedOut(task: Task, sinceMs: number): boolean {
   const hasLimit = Boolean(task.spec.Resources?.Limits?.MemoryBytes)

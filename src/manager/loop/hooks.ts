@@ -1,5 +1,5 @@
-// Puts an error boundary around the hooks through which the store calls a loop. An error there would end skepd, or fail
-// a user's write.
+// The store calls a control loop in two ways: `onChange` after each commit, and the `Completer` hooks during a write.
+// This file catches the errors of both. An uncaught error would otherwise end skepd, or fail a user's write.
 import type { Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import type { TableName, Tables } from '../../model/objects.js'
@@ -7,13 +7,14 @@ import type { Change, Tx } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
 
 /**
- * Passes changes to a loop. If the loop throws, the object's missed changes are merged into one and delivered later.
+ * Passes committed changes to a loop. If the loop throws, the change is delivered again later, merged with any newer
+ * changes of the same object.
  */
 export class ChangeDelivery {
   readonly #env: Env
   readonly #onChange: (change: Change) => void
   readonly #errors: ErrorBoundary
-  /** By the object's ID. */
+  /** The changes that the loop has failed to handle, by object ID. */
   readonly #missed = new Map<string, Change>()
 
   constructor(env: Env, sink: FailureSink | undefined, onChange: (change: Change) => void) {
@@ -58,7 +59,10 @@ export class ChangeDelivery {
     this.#errors.fail(change.id, error)
   }
 
-  /** Waits for a new turn, because the commit that ends a backoff may not have reached the loop yet. */
+  /**
+   * Delivers a missed change in a later event-loop turn, because the commit that ends a backoff may not have reached
+   * the loop yet.
+   */
   #redeliver(id: string): void {
     this.#env.defer(() => {
       const change = this.#missed.get(id)
@@ -67,7 +71,10 @@ export class ChangeDelivery {
   }
 }
 
-/** Leaves an object as it is if the hook throws. The hooks are only a shortcut, so the loop's tick then does their work. */
+/**
+ * Wraps a loop's `Completer` hooks, so that a new object is stored unchanged if its hook throws. That is safe because
+ * the hooks only save a Raft log entry: the loop's next tick does the same work.
+ */
 export function withErrorBoundary(loop: Completer, errors: ErrorBoundary): Completer {
   const wrap =
     <T extends { readonly id: string; readonly serviceId?: string }>(hook: (tx: Tx, object: T) => T) =>

@@ -1,3 +1,5 @@
+// The framework for the leader's control loops, which work like Kubernetes controllers. Each commit adds keys, usually
+// object IDs, to a loop's work queues. The loop then reconciles the queued objects in one pass, called a tick.
 import { isDeepStrictEqual } from 'node:util'
 import { backoffMs, type Backoff } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
@@ -26,7 +28,9 @@ export interface Loop extends Completer {
   /**
    * Takes the ready keys and handles them. Called at the start, and whenever one of the loop's queues has a ready key.
    * Calls never overlap, and a failed tick is repeated. Must not write to the store once `work.signal` has aborted.
-   * The work for each object belongs in a method of `work` that takes a queue, or in that queue's `errors.tryKey`.
+   *
+   * Handle each object through a method of `work` that takes a queue, or through that queue's `errors.tryKey`. An error
+   * then delays only that object, instead of failing the whole tick.
    */
   tick(work: Work): Promise<void> | void
 }
@@ -34,7 +38,7 @@ export interface Loop extends Completer {
 export interface LoopContext {
   readonly env: Env
   readonly store: Store
-  /** Creates a queue whose ready keys cause a tick. Its timers and runs end with the leadership. */
+  /** Creates a work queue. A ready key in it causes a tick. The queue stops when this manager loses leadership. */
   readonly newQueue: (backoff?: Backoff) => WorkQueue
   /** Calls `read` for each object. If that throws, `onChange` later gets the object as a new one. */
   readonly readEach: <K extends TableName>(
@@ -61,9 +65,10 @@ const tickPeriodMs = 50
 /** How many ticks may run back to back before rate limiting starts. A single user change takes a few ticks. */
 const ticksAtOnce = 4
 
+/** The only key of the queue in `recordErrors`. */
 const write = 'write'
 
-/** Runs loops while this member leads. */
+/** Runs the control loops while this manager is the leader. */
 export class LoopRunner {
   readonly #env: Env
   readonly #store: Store
@@ -77,7 +82,10 @@ export class LoopRunner {
     this.#factories = factories
   }
 
-  /** @returns where the leader's other parts report their errors. */
+  /**
+   * Starts all loops.
+   * @returns the error collector, to which the leader's other components report their errors too.
+   */
   start(): LoopErrors {
     this.#recorder = recordErrors(this.#env, this.#store)
     const { errors } = this.#recorder
@@ -97,6 +105,7 @@ export class LoopRunner {
   }
 }
 
+/** Runs one loop: delivers commits to it, schedules its ticks, and retries a failed tick with a backoff. */
 class LoopRun {
   readonly #env: Env
   readonly #store: Store
@@ -121,7 +130,8 @@ class LoopRun {
   constructor(env: Env, store: Store, errors: LoopErrors, factory: LoopFactory) {
     this.#env = env
     this.#store = store
-    // The factory can already report errors, before the loop has a name.
+    // The loop's error sink needs the loop's name, which is known only after `factory` returns. Errors that the factory
+    // reports before that are buffered in `early`.
     const early = new Set<KeyFailure>()
     let named: FailureSink = early
     const sink: FailureSink = {
@@ -225,7 +235,7 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
 
   // Keep the previous leader's errors until this leader has had time to run into them too.
   if (getCluster(view)?.loopErrors !== undefined) queue.addAfter(write, recoveryMs)
-  // A user who corrects or removes a service must not wait for its backoff.
+  // When a user changes or removes a service, end its backoff in all loops, so that the change takes effect at once.
   const unwatch = store.watch(({ changes }) => {
     for (const { table, id, before, after } of changes)
       if (table === 'services' && before !== undefined && before.spec !== after?.spec) errors.reset(id)

@@ -1,3 +1,5 @@
+// When a control loop fails on a work queue key, this file finds the object to name in the error report. For example,
+// the key of a task or a slot is reported as `service web`.
 import { parseServiceName, parseSlot } from '../../model/volumes/local-volumes.js'
 import { getHostname, type Service } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
@@ -10,7 +12,10 @@ export interface Subject {
   readonly service?: Service
 }
 
-/** Finds the object behind a key, which is an ID or a `getSlotKey`. A service stands for its slots, tasks and data. */
+/**
+ * Finds the object behind a key, which is an ID or the result of `getSlotKey`. For a service's slots, tasks and local
+ * volumes, the result is the service.
+ */
 export function findSubject(view: View, key: string): Subject | undefined {
   const service = findOwningService(view, key)
   if (service !== undefined) return { id: service.id, name: `service ${service.spec.Name}`, service }

@@ -18,7 +18,7 @@ const maxInFlight = 64
  */
 const maxCommitLagMs = 5
 
-/** Whether a write has failed because this manager does not lead. No object is to blame for that. */
+/** Whether a write has failed because this manager is not the leader. Such an error is not any one object's fault. */
 export function isLeadershipError(error: unknown): boolean {
   return hasCode(error, 'Unavailable') || hasReason(error, 'no-leader') || hasReason(error, 'lost-leadership')
 }
@@ -47,10 +47,10 @@ export class Work {
   }
 
   /**
-   * Runs `fn` as a transaction for some keys of `queue`, without waiting for it to commit. If it fails, the queue gets
-   * the keys back: see `ErrorBoundary.failBatch`. A key that has failed before (`isSuspect`) must not share a
-   * transaction.
-   * @param keys is read after a failure, so `fn` can add to it.
+   * Runs `fn` as a transaction for some keys of `queue`, without waiting for the commit. If the transaction fails, the
+   * keys are queued again: see `ErrorBoundary.failBatch`. A key that has failed before (`isSuspect`) needs a
+   * transaction of its own, so that it cannot fail other keys.
+   * @param keys is read only after a failure, so `fn` can add keys while it runs.
    * @param ended called after the commit or the failure.
    */
   update(
@@ -60,8 +60,8 @@ export class Work {
     ended?: (isCommitted: boolean) => void,
   ): void {
     let hasThrown = false
-    // Mark the keys as failed at once. The store rejects only after the earlier commits, and the loop might retry them
-    // before that.
+    // If `fn` throws, mark the keys as failed at once. `store.update` rejects only after all earlier transactions have
+    // committed, and the loop might retry the keys before that.
     const blaming = (tx: Tx) => {
       try {
         fn(tx)
@@ -85,7 +85,7 @@ export class Work {
     this.#inFlight.set(write, this.#store.clock.nowMs())
   }
 
-  /** Like `queue.errors.tryKey`, for work that waits, such as for its own commit. */
+  /** Like `queue.errors.tryKey`, but for asynchronous work, such as a write that awaits its own commit. */
   async tryKey(queue: WorkQueue, key: string, work: () => Promise<unknown>): Promise<void> {
     if (!this.canContinue || queue.errors.isBackingOff(key)) return
     try {

@@ -1,3 +1,5 @@
+// Decides whether a task that exits with code 0 has finished its work, like a database migration, or is a server that
+// has quit unexpectedly.
 import { mayComplete } from '../../model/stacks/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -19,7 +21,10 @@ export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, t
   return mayComplete(task) && !receivesTraffic(task) && !isAwaited(view, service, 'healthy')
 }
 
-/** Whether the service's release has run to completion, now or in an earlier deployment whose tasks may be gone. */
+/**
+ * Whether the service's current spec has already run to completion, in one of its tasks or in an earlier deployment
+ * whose tasks may be deleted by now.
+ */
 export function hasCompletedBefore(view: View, service: Service): boolean {
   if (service.cron !== undefined) return false
   const isOfRelease = ({ spec }: Task) => sameButPlacement(spec, service.spec.TaskTemplate ?? {})

@@ -1,4 +1,6 @@
-// Predicts what the orchestrator would do for a deployment. Uses the loops' own planners, and writes nothing.
+// Predicts what a new spec would do to a service: which of its slots (replicas) get a new task, and whether the service
+// is down meanwhile. Deployments use this to plan, and to tell the user what to expect. The predictions come from the
+// orchestrator's own planning functions, and write nothing.
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceEffect } from '../../model/stacks/effects.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
@@ -64,11 +66,12 @@ export function planRetry(view: View, service: Service): readonly Task[] {
   return tasks
 }
 
-/** Whether the task's slot would stay down, or wait long for its restart. */
+/** Whether the task's slot would otherwise stay down, or wait a long time for its restart. */
 function needsRetry(view: View, service: Service, task: Task): boolean {
   if (task.status.isStopped) return true
   if (!isDesired(task)) {
-    // Unless the service is declared to end, it may be a server that has quit. It then starts again even after exit 0.
+    // Only a job, or a service whose completion another one awaits, is known to be finished. Any other service may be a
+    // server that has quit, so it starts again even after exit code 0.
     const hasFinished = mustComplete(view, service) && hasDoneItsWork(view, service, task)
     if (!hasFinished) return true
   }
@@ -93,10 +96,13 @@ function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
   return findNeededWork(slot, context) === 'update'
 }
 
-/** A slot with its `listFillingTasks`. */
+/** A slot, with the tasks that occupy it in `filling` (see `listFillingTasks`). */
 type FilledSlot = RolloutSlot & { readonly filling: readonly Task[] }
 
-/** Returns the filled slots that the orchestrator neither removes nor skips. */
+/**
+ * Returns the occupied slots that stay: all except those that scaling down removes, and a global service's slots on
+ * paused nodes.
+ */
 function listSlotsToKeep(view: View, service: Service): readonly FilledSlot[] {
   if (getServiceMode(service.spec) === 'replicated') {
     const tasks = view.tasks.by('service', service.id)
@@ -133,7 +139,7 @@ export function forecastStop(view: View, service: Service): Forecast {
   return { started: 0, restarted: 0, stopped, downtime: stopped > 0 ? 'lasting' : 'none' }
 }
 
-/** What a rollout does to the slots of a service. */
+/** The effect of a rollout on the slots of a service. */
 interface RolloutEffect {
   /** The number of new slots. */
   readonly added: number
@@ -143,11 +149,14 @@ interface RolloutEffect {
   readonly restarted: readonly Task[]
   /** The number of slots that run now. */
   readonly running: number
-  /** How many of those the service keeps, with or without a new task. */
+  /** How many of the running slots the service keeps, with or without a new task. */
   readonly remaining: number
 }
 
-/** Predicts how a replicated or global service gets from its tasks to its spec, if the new tasks work. */
+/**
+ * Predicts how many tasks of a replicated or global service start, restart and stop until all match the spec. Assumes
+ * that the new tasks work.
+ */
 export function forecastRollout(view: View, service: Service, needsResources: NeedsResources): Forecast {
   const context: SlotContext = { service, nodeOf: (id) => view.nodes.get(id) }
   const effect = predictEffect(view, context)
@@ -203,7 +212,7 @@ function predictDowntime(
   const [old] = restarted
   // All running slots are removed.
   if (old === undefined) return added + renewed.length > 0 ? 'temporary' : 'lasting'
-  // `planSlot` ends these tasks at once, whatever the update settings say.
+  // Tasks that are marked for a retry all stop at once, whatever the update settings say (see `planSlot`).
   if (restarted.every(({ requested }) => requested?.retry)) return 'temporary'
 
   const isUpdate = renewed.some((slot) => findNeededWork(slot, context) === 'update')
@@ -212,14 +221,16 @@ function predictDowntime(
   // Some replicas serve while the first batch restarts.
   if (restarted.length > batchSize) return 'none'
   if (needsResources(old)) return 'temporary'
-  // An update first waits for the replicas that are down or new: see `mayStopAnother`.
+  // An update stops a running task only once enough of the new or failed replicas serve (see `mayStopAnother`). So some
+  // replica serves all the time.
   const placeable = renewed.filter(({ tasks }) => !isUnplaceable(tasks))
   if (isUpdate && added + placeable.length > batchSize) return 'none'
 
   const order = chooseUpdateOrder(old, context)
   if (order === 'start-first') return 'none'
   if (order === 'stop-first') return 'temporary'
-  // `judgeOverlap` chooses the order later. It allows start-first only for a server.
+  // The order is not known yet. `judgeOverlap` will allow start-first only if the task accepts connections, and the
+  // node has enough memory for both tasks.
   const mayBeServer = receivesTraffic(old) || !isPortless(old)
   return mayBeServer ? 'if-memory-is-short' : 'temporary'
 }

@@ -1,3 +1,6 @@
+// Turns store changes into work for the service loop (`service-loop.ts`). Each change marks only the smallest unit that
+// it affects: a whole service, one slot (replica), or a service's rollout. For example, a task that crashes marks only
+// its own slot.
 import { isDeepStrictEqual } from 'node:util'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
@@ -89,16 +92,19 @@ export class DirtySet {
     if (before.spec !== after.spec || before.specVersion !== after.specVersion) return true
     if (before.compose !== after.compose) return true
     if (runsNoTasks(before) !== runsNoTasks(after)) return true
-    // Drains and moves go on while an update is held back, but with the slots' own releases.
+    // The update was paused or resumed, or its wait for a dependency began or ended. That decides which spec a moved
+    // task gets, because drains and moves continue meanwhile.
     if (isHeldBack(before) !== isHeldBack(after)) return true
-    // The canary has its verdict.
+    // The update's canary has been judged, so the other slots may follow.
     if (before.updateStatus?.verdict !== after.updateStatus?.verdict) return true
     if (after.updateStatus === undefined) return before.updateStatus !== undefined
     if (!isUpdating(after)) return false
 
-    // The service has given up its earlier releases, for example because a user has removed their secret.
+    // The service has forgotten its earlier specs (releases), for example because a user has removed a secret that they
+    // used.
     if ((before.good ?? before.slotReleases) !== (after.good ?? after.slotReleases)) return true
-    // A commit that only counts a failure can arrive after its rollout has ended. It must not begin another one.
+    // The update's state is unchanged, so this commit at most counts a failure. Such a commit can arrive after the
+    // rollout has ended, and must not begin another rollout.
     if (before.updateStatus?.state === after.updateStatus.state) return false
     const hasRollout = this.#underWay.get(after.id)?.matches(after) === true
     return !hasRollout
@@ -169,7 +175,7 @@ export class DirtySet {
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {
     this.#noteAbsence(id, before, after)
-    // A successor counts as prepared only while its node is connected.
+    // A task that is READY can take over its slot only while its node is connected, so check such tasks again.
     const hasReconnected = after?.status.state === 'ready' && before?.status.state !== 'ready'
     if (hasReconnected) {
       for (const task of this.#view.tasks.by('node', id)) {

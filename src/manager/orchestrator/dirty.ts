@@ -1,3 +1,5 @@
+// Compares tasks and specs. As in swarmkit, a task is "dirty" if it must be replaced to match its service's spec. A
+// release is one version of a service's spec.
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Deployment, Node, Release, Service, Task } from '../../model/objects.js'
@@ -77,14 +79,17 @@ export function hasNamedRelease(view: View, { services }: Deployment, { spec }: 
   return named !== undefined && isSameRelease(named, normalizeSpec(view, spec))
 }
 
-/** Whether the service's release belongs to a deployment that has worked. */
+/** Whether the service's current spec was part of an earlier successful deployment. */
 export function hasProvenRelease(view: View, service: Service): boolean {
   return listGoodDeployments(view, getStackName(service)).some((deployment) =>
     hasNamedRelease(view, deployment, service),
   )
 }
 
-/** Whether the service is rolling back, during a deployment, to a release that has worked. That needs no monitor period. */
+/**
+ * Whether the service is rolling back, during a deployment, to a spec that has worked before. Such a rollback skips the
+ * update's monitor period.
+ */
 export function returnsToProven(view: View, service: Service): boolean {
   const attempt = findOpenDeployment(view, getStackName(service))?.attempt
   if (attempt === undefined) return false

@@ -1,3 +1,5 @@
+// In a crash loop, the first failure usually shows the cause, and later failures are only its consequences. This file
+// saves the end of that first task's log in the store, so that users can still read it after the container is gone.
 import { stripVTControlCharacters } from 'node:util'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
@@ -20,7 +22,7 @@ export type ReadLogs = (
 /** Limits the stored lines, because the log is untrusted input, and every manager stores a copy. */
 const kept = { lines: 20, lineBytes: 300 }
 const readTimeoutMs = 10_000
-/** A verdict waits no longer than this for a log. */
+/** How long a failed deployment waits for a task's log before its result is stored without the log. */
 const verdictTimeoutMs = 3000
 /** The delay before logs are fetched. Replicas often fail together, and the status shows only one of them. */
 const collectMs = 1000
@@ -38,13 +40,14 @@ export function createFirstFailureLoop(readLogs: ReadLogs): LoopFactory {
       const task = findFirstFailure(store.view.tasks.by('service', serviceId))
       if (task === undefined || task.lastLines !== undefined || task.status.state === TaskState.Rejected)
         return
-      // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
+      // Do not read the log of a container that was lost, as in a power cut. The log file may be corrupt, and Docker
+      // 20.10 crashes when it reads a corrupt log of the `local` driver.
       if (task.status.failure === 'lost') return
       const { id } = task
       const lastLines = await withDeadline(env, readTimeoutMs, (signal) =>
         readTail(readLogs, id, signal),
       ).catch(
-        // Some log drivers can never be read. So only the service's next restart tries again.
+        // Do not retry now, because some log drivers can never be read. The service's next restart tries again.
         (error: unknown) => env.log.info({ task: id, err: error }, 'could not read the log of a failed task'),
       )
       if (lastLines === undefined) return
@@ -64,7 +67,9 @@ export function createFirstFailureLoop(readLogs: ReadLogs): LoopFactory {
   }
 }
 
-/** Adds the end of its task's log to a cause, or the reason why that cannot be read. */
+/**
+ * Adds the failed task's last log lines to the cause of a deployment's failure, or else the error from reading them.
+ */
 export async function withLastLines(
   env: Env,
   readLogs: ReadLogs,

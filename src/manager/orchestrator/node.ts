@@ -26,7 +26,7 @@ export function isDraining(node: Node | undefined): boolean {
   return node?.spec.Availability === 'drain' && node.status.state !== 'down'
 }
 
-/** Whether the node can carry overlay traffic and accepts new tasks. */
+/** Whether the node supports overlay networks, and is neither paused nor drained. */
 export function canConnect(node: Node | undefined): boolean {
   return node !== undefined && isOnDataPath(node) && (node.spec.Availability ?? 'active') === 'active'
 }

@@ -1,3 +1,6 @@
+// The state machine of one slot (replica). A slot has a current task and, during a rollout, a candidate that will
+// replace it. To "commit" the candidate means to make it the current task. A task is "prepared" once its node has
+// pulled the image and created the container (state READY). A release is one version of the service's spec.
 import { isDeepStrictEqual } from 'node:util'
 import { createdClusterMs, type Node, type Release, type Task } from '../../model/objects.js'
 import { isHeldBack, getRelease } from '../../model/services/releases.js'
@@ -49,17 +52,17 @@ import { findCandidate, findCurrentTask, getSlotRelease, wouldRevert } from '../
 /** Everything that `planSlot` needs to know about one slot. */
 export interface SlotView extends SlotContext {
   readonly tasks: readonly Task[]
-  /** See `isTiedToNode`. */
+  /** Whether no other node could ever run the task. See `isTiedToNode`. */
   readonly isTied: (task: Task) => boolean
   readonly nowMs: number
   /** Returns how long a task was RUNNING before it ended, or undefined if that is unknown. */
   readonly ranMs: (task: Task) => number | undefined
   /** IDs of the tasks whose failure has just been counted against the service's rolling update. */
   readonly failedUpdate: ReadonlySet<string>
-  /** See `mayStopAnother`. */
+  /** Whether the update's parallelism allows stopping one more serving task. See `mayStopAnother`. */
   readonly mayStop: () => boolean
   readonly lacksDependency: () => boolean
-  /** See `isExcused`. */
+  /** Whether a crash does not count, because another task of the stack was still starting. See `isExcused`. */
   readonly isExcused: (task: Task) => boolean
   /** Asks the scheduler whether `task` would fit if `old` were gone. */
   readonly fitsInsteadOf: (task: Task, old: Task) => boolean
@@ -69,7 +72,7 @@ export interface SlotView extends SlotContext {
 export type SlotAction =
   | { readonly kind: 'start' | 'stop' | 'remove'; readonly task: Task }
   | { readonly kind: 'create'; readonly options: NewTaskOptions }
-  /** Makes the candidate the current task. See `TaskRollout.returnsTo`. */
+  /** Makes the candidate the current task. `returnsTo` is the release to restore if the candidate never starts. */
   | { readonly kind: 'commit'; readonly task: Task; readonly returnsTo: number | undefined }
   /** Plans the slot again after this time, even if nothing changes. */
   | { readonly kind: 'wait'; readonly forMs: number }
@@ -83,15 +86,14 @@ const wait = (forMs: number): SlotAction => ({ kind: 'wait', forMs })
 /** How long a new task waits for its predecessor to stop. A longer stop grace period extends this. */
 const oldTaskTimeoutMs = 60_000
 const stopMarginMs = 10_000
-/** How often a prepared task asks again whether enough other slots serve. */
+/** How often a prepared candidate checks again whether the update's parallelism allows stopping the old task. */
 const budgetCheckMs = 500
 
 /**
  * Decides what must happen in one slot, without writing anything.
  *
- * A slot has a current task and, during a rollout, a candidate that will replace it. Each is planned by itself: the
- * current task restarts with its own release whatever the update does, and its crashes do not cancel the candidate. A
- * `commit` makes the candidate the current task.
+ * The current task and the candidate are planned independently. The current task restarts with its own release whatever
+ * the update does, and its crashes do not cancel the candidate.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a replacement keeps its slot's
  * release, a new task waits at least for the old task's grace period, and a serving task on a draining node stays until
@@ -112,7 +114,8 @@ export function planSlot(view: SlotView): Actions {
     if (task !== current && task !== candidate) actions.push(stop(task))
   }
 
-  // A start waits for the tasks that are stopping, so it must also wait for those that stop now.
+  // A new task must not start while an older one is stopping. So if this plan stops a task that may be running, leave
+  // the start to a later plan.
   const stopsAny = actions.some((action) => action.kind === 'stop' && mayRun(action.task))
   return stopsAny ? actions.filter(({ kind }) => kind !== 'start') : actions
 }
@@ -124,7 +127,7 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
   const nextTask = { release, desiredState: TaskState.Ready }
   if (current.requested?.retry === true) return [stop(current), create(nextTask)]
 
-  // A drain or an enforcer has stopped it, or its restart policy has given up.
+  // A drain or an enforcer has stopped the task, or its restart policy has given up.
   if (!isLive(current)) {
     if (staysDown(service, current)) return []
     return [create({ ...nextTask, ...inheritRestartState(release, current) })]
@@ -132,14 +135,14 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
 
   // The task has taken the slot from an earlier release, but its process has not started.
   if (wouldRevert(service, current)) {
-    // If it will not start, the earlier release returns at once, whatever the restart policy says.
+    // If the task will never start, restore the earlier release at once, whatever the restart policy says.
     const willNotStart = isDead(current) || hasLostNode(current, view) || !isStillWanted(current, view)
     if (willNotStart) return [stop(current), create(nextTask)]
     // Once the task is told to run, the earlier release cannot return. So wait until the node has prepared it.
     return standsBy(current) ? start(current, view) : []
   }
 
-  // On a drained node, it keeps running until the rollout has moved its slot.
+  // On a drained node, the task keeps running until the rollout has moved its slot.
   const awaitsMove = isDrained(current, nodeOf) && !view.isTied(current)
   if (isDead(current) || (hasLostNode(current, view) && !awaitsMove)) {
     return replace(current, { release: getSlotRelease(service, current) }, view)
@@ -147,7 +150,10 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
   return start(current, view)
 }
 
-/** Whether a current task that has not started should keep the slot: its update goes on, and it is not stuck. */
+/**
+ * Whether a current task that has not started yet should keep the slot: it is not stuck, it has the newest spec, and
+ * the update is neither paused nor waiting for a dependency.
+ */
 function isStillWanted(current: Task, view: SlotView): boolean {
   return !isStuck(current) && !isHeldBack(view.service) && !isOutdated(current, view.service, view)
 }
@@ -156,15 +162,16 @@ function isStillWanted(current: Task, view: SlotView): boolean {
 function isStuck(task: Task): boolean {
   const { state, err = '', dataWait, data } = task.status
   if (err === '') return false
-  // It waits for an address, which every release needs.
+  // The task waits for an IP address, which every release needs.
   if (state === TaskState.New) return false
   // Every release needs the slot's data too.
   if (data?.fault !== undefined) return false
   if (dataWait !== undefined && dataWait.kind !== 'unfit') return false
   // No node fits.
   if (state === TaskState.Pending) return true
-  // Its node cannot prepare it. A former candidate, which has `notBeforeMs`, stays: it was committed unprepared because it
-  // needed the old task's address, so the next candidate would get stuck in the same way.
+  // The node cannot prepare the task. A former candidate (it has `notBeforeMs`) does not count as stuck. It was
+  // committed before it was prepared, because it needed the old task's IP address, so the next candidate would get
+  // stuck in the same way.
   return task.notBeforeMs === undefined
 }
 
@@ -175,14 +182,15 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
   // Only the candidate serves in this slot, so it stays even if its update has just been paused or replaced.
   if (hasNode && isServing(candidate) && !servesAsDesired(current)) return commit(candidate)
 
-  // Another service's failure has paused the update. This task may be migrating a database, so it finishes its start.
+  // If the update was paused because another service failed, let a candidate that is already starting finish. It may be
+  // migrating a database.
   const isHalted = isPaused(service) && service.updateStatus?.cause === undefined
   if (hasNode && isHalted && isStarting(candidate, service)) {
     return isServing(candidate) ? commit(candidate) : []
   }
 
   const release = getTargetRelease(service, current)
-  // The spec has changed again, or the update is held back.
+  // The spec has changed again, or the update is paused or waits for a dependency.
   if (isOutdated(candidate, release, view)) return [stop(candidate)]
   const mustLeave = isLeaving(current, nodeOf)
   const needsUpdate = !isHeldBack(service) && isOutdated(current, service, view)
@@ -197,7 +205,8 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
   if (isDead(candidate) || !hasNode) return replace(candidate, nextCandidate, view, mustLeave)
 
   if (isServing(candidate)) {
-    // A canary's error rate is compared with the old release's, so the old task must serve until the verdict.
+    // A canary's error rate is compared with the old release's, so the old task must keep serving until the canary has
+    // been judged.
     if (awaitsVerdict(service) && needsUpdate) return []
     return commit(candidate)
   }
@@ -205,7 +214,7 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
   return takeOverFromIdle(candidate, current, view)
 }
 
-/** Whether a task of a deployment's newest release has begun its start, and has not ended. */
+/** Whether a task with the newest release of a deployed stack's service has begun to start, and has not ended. */
 function isStarting(task: Task, service: Release): boolean {
   const hasBegun = task.status.state >= TaskState.Starting && !isDead(task)
   return hasBegun && isMonitored(task) && task.specVersion === service.specVersion
@@ -230,7 +239,8 @@ function takeOverFromRunning(candidate: Task, current: Task, view: SlotView): Ac
 /** Decides when a candidate takes over from a current task that has ended, or has yet to run. */
 function takeOverFromIdle(candidate: Task, current: Task, view: SlotView): Actions {
   const { service } = view
-  // Waiting protects nothing if the slot would restart with the candidate's release, or not at all.
+  // Waiting until the candidate is prepared only keeps the old release available. That is pointless if the slot would
+  // restart with the candidate's release anyway, or would not restart at all.
   const hasSameRelease = getSlotRelease(service, current) === getRelease(service, candidate)
   if (hasSameRelease || hasEndedForGood(service, current)) return commit(candidate)
 
@@ -239,8 +249,9 @@ function takeOverFromIdle(candidate: Task, current: Task, view: SlotView): Actio
 }
 
 /**
- * Whether a candidate waits only for an address in a full subnet. The scheduler can promise it the current task's port
- * or resources, but not its address. So the current task must stop before the candidate is prepared, as in Docker.
+ * Whether a candidate waits only for an IP address in a full subnet. The scheduler can assign the current task's port
+ * or resources to the candidate in advance, but not its address. So the current task must stop before the candidate is
+ * prepared, as in Docker.
  */
 function lacksOnlyAddress(current: Task, candidate: Task, view: SlotView): boolean {
   if (!lacksAddress(candidate) || isDead(current) || current.networks.length === 0) return false
@@ -295,7 +306,8 @@ function replace(
     return [stop(task), create({ ...next, ...inheritRestartState(origin.release, task) })]
   }
 
-  // Even a healthy task can crash because another service is still starting, for example when its connection times out.
+  // A task that was judged healthy can still crash because another service is starting, for example when a connection
+  // times out. Drop the verdict then, so that the crash does not count as a failure of the slot.
   const isLateCrash = task.verdict === 'healthy' && isFailure(task)
   const judged = isLateCrash && view.isExcused(task) ? withoutVerdict(task) : task
   const counted = withExcusedAttempts(judged, view.lacksDependency)
@@ -358,7 +370,8 @@ function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number
 
 function stopTimeoutMs(task: Task): number {
   const graceMs = 1000 * stopTimeoutSeconds(task)
-  // A site has one period for its open requests, and another after its stop signal.
+  // A service behind the HTTP proxy gets one grace period to finish its open requests, and another after its stop
+  // signal.
   const periods = isSite(task.serviceAnnotations.labels) ? 2 : 1
   return Math.max(oldTaskTimeoutMs, periods * graceMs + stopMarginMs)
 }

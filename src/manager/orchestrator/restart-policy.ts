@@ -1,3 +1,6 @@
+// Applies Docker's restart policy: decides whether an ended task is replaced, and after which delay. A restart creates
+// a new task in the same slot (replica), and the restart counters pass from task to task in `Task.restart`. The
+// counters also show whether a slot is in a crash loop.
 import { mayComplete } from '../../model/stacks/compose-service.js'
 import { cronLabel } from '../../model/services/cron.js'
 import { createdClusterMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
@@ -46,8 +49,9 @@ export function isFinal(task: Task): boolean {
 }
 
 /**
- * Resets an ended task's restart attempts if the failure was not its own: its container was lost, as in a reboot, or a
- * dependency is down. Waiting for that dependency instead would block an application that can run without it.
+ * Resets an ended task's restart attempts if the failure was not the task's fault: its container was lost, as in a
+ * reboot, or a dependency is down. Delaying the restart until the dependency is back would block applications that can
+ * run without it.
  */
 export function withExcusedAttempts(task: Task, lacksDependency: () => boolean): Task {
   if (task.restart === undefined || getRestartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
@@ -67,9 +71,9 @@ export function mayHaveCompletedRun(task: Task): boolean {
 }
 
 /**
- * Whether the task has completed a run: it exited with 0, and its restart policy runs it again. With a health check, it
- * must have passed that.
- * @param ranMs how long it was RUNNING; undefined if it never was, or if that is unknown.
+ * Whether the task has completed a run: it exited with 0, and its restart policy runs it again. A task with a health
+ * check must also have passed that check.
+ * @param ranMs how long the task was RUNNING; undefined if it never was, or if that is unknown.
  */
 export function hasCompletedRun(task: Task, ranMs: number | undefined): boolean {
   return mayHaveCompletedRun(task) && (ranMs !== undefined || !hasHealthCheck(task))
@@ -85,10 +89,13 @@ export function followsCompletedRun(tasks: readonly Task[], { restart, specVersi
   return last !== undefined && last.specVersion === specVersion && mayHaveCompletedRun(last)
 }
 
-/** A release has failed once a slot has had this many failures in a row. */
+/** A deployment treats a slot as failed once the slot has had this many failures in a row. */
 export const maxFailures = 3
 
-/** Whether the task counts as a failure of its slot: by its verdict, or because it has crashed soon after it was healthy. */
+/**
+ * Whether the task counts as a failure of its slot: its verdict is `failed` (see `judgeTask`), or it was judged healthy
+ * but crashed within `stableMs`.
+ */
 export function isFailure(task: Task): boolean {
   if (task.verdict !== 'healthy') return task.verdict === 'failed'
   const hasCrashed = hasFailed(task) && task.status.failure !== 'lost'
@@ -102,11 +109,14 @@ export function countFailures(task: Task): number {
   return task.verdict === 'healthy' ? 0 : earlier
 }
 
-/** Behaviour: moby restartmanager/restartmanager.go. */
+/**
+ * The backoff with which Docker Engine restarts a container.
+ * Behaviour: moby restartmanager/restartmanager.go.
+ */
 const engineBackoff = { firstMs: 100, maxMs: 60_000, resetAfterMs: 10_000 }
 /**
- * Limits the back-off after a crash without a verdict. The task may only need another service, and should retry soon
- * after that is up.
+ * Limits the backoff after a crash that was not counted as a failure. The task may only be waiting for another service,
+ * and should retry soon after that service is up.
  */
 const maxUndecidedBackoffMs = 3200
 
@@ -159,12 +169,12 @@ export function planNextRestart(
     const recentTimesMs = before?.timesMs?.filter((atMs) => atMs > nowMs - windowMs) ?? []
     restart.timesMs = [...recentTimesMs, nowMs]
   }
-  // Another spec starts without a delay, so that a rollback repairs the service immediately.
+  // A replacement with a different spec starts without a delay, so that a rollback repairs the service immediately.
   if (!isSameSpec) return { restart, delayMs: 0 }
 
   const failures = countFailures(task)
   if (failures > 0) restart.failures = failures
-  // The mark passes from task to task, so that the slot counts only once against its update.
+  // `failedUpdate` passes from task to task, so that the slot counts only once among its update's failures.
   if (failedUpdate || before?.failedUpdate) restart.failedUpdate = true
   const backoffMs = nextBackoffMs(task)
   if (backoffMs !== undefined) restart.backoffMs = backoffMs

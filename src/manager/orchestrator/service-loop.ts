@@ -1,3 +1,6 @@
+// The orchestrator's main control loop. It works at three levels: a service (how many replicas), a slot (the tasks of
+// one replica), and a rollout (a rolling update, drain or move in progress). The decisions are made in
+// `replicated/plan.ts`, `plan-slot.ts` and `update/rollout.ts`. This file calls them and writes the results.
 import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
@@ -62,7 +65,10 @@ class ServiceLoop implements Loop {
   readonly #fitsInsteadOf: PlacementCheck
   readonly #rollouts = new Map<string, Rollout>()
   readonly #marks: DirtySet
-  /** IDs of the stopped services that run on until their dependents have ended. Each commit marks them again. */
+  /**
+   * IDs of the stopped services whose tasks keep running until their dependents have stopped. They are checked again
+   * after every change.
+   */
   readonly #awaitingDependents = new Set<string>()
   #slots: { readonly tasks: readonly Task[]; readonly bySlot: ReturnType<typeof groupBySlot> } | undefined
   /** The tasks that existed when this loop started, and that `#scanSome` has yet to check for a removed service. */
@@ -271,11 +277,11 @@ class ServiceLoop implements Loop {
       return
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
-    // Each of these three steps may update the service.
+    // Each of these three calls may update the service, and returns its new state.
     let current = rollForwardIfFilesChanged(tx, found)
     current = storeVersionOnData(tx, current, tx.tasks.by('slot', key))
     const { service, failed } = this.#storeVerdicts(tx, current, key)
-    // Its rollback may have stopped it.
+    // A failure may have caused a rollback that has stopped the service.
     if (runsNoTasks(service)) return
     const tasks = tx.tasks.by('slot', key)
     const rollout = this.#rollouts.get(serviceId)
@@ -295,7 +301,8 @@ class ServiceLoop implements Loop {
       switch (action.kind) {
         case 'create':
           write.create(service, slotId, action.options)
-          // An update begins only once a slot needs it, which for a global service may be when a node joins or returns.
+          // The new task has an earlier spec, so plan the whole service, which may have to begin an update. For a
+          // global service, that can happen whenever a node joins or returns.
           if (
             action.options.release !== service &&
             (service.updateStatus === undefined || !tasks.some(isLive))
@@ -329,8 +336,9 @@ class ServiceLoop implements Loop {
   }
 
   /**
-   * Judges a slot's undecided tasks. If that fails the slot, it counts against the update, once.
-   * @returns the service afterwards, and the IDs of the tasks that have failed the slot.
+   * Stores a verdict, `healthy` or `failed`, for each task of the slot that can be judged now (see `judgeTask`). If a
+   * task was the slot's last try, the slot counts once as a failure of the update.
+   * @returns the updated service, and the IDs of the tasks that have made the slot fail.
    */
   #storeVerdicts(tx: Tx, before: Service, key: string) {
     const failed = new Set<string>()
@@ -380,7 +388,7 @@ class ServiceLoop implements Loop {
     }
     const { updateStatus, hasWorked } = step
     const next = { ...service, ...(updateStatus && { updateStatus }) }
-    // An update has yet to begin if all its slots are on paused nodes.
+    // Forget the earlier specs only if no outdated task is left. Tasks on paused nodes may not have been updated yet.
     const isOver = hasWorked && keepsReleases(service) && !hasUnfinishedUpdate(tx, next)
     const patch = {
       ...(updateStatus && { updateStatus }),
@@ -399,7 +407,9 @@ export function createServiceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
   return (context) => new ServiceLoop(context, fitsInsteadOf)
 }
 
-/** Notes in the update status that a slot stops its old task first, if the update is start-first. */
+/**
+ * Tells the user, in the update's status message, that a slot of a start-first update had to fall back to stop-first.
+ */
 function noteStopFirst(tx: Tx, service: Service, slotId: SlotId, successor: Task): void {
   const status = service.updateStatus
   if (status === undefined || !isUpdating(service) || updateRules(service).order === 'stop-first') return
@@ -411,6 +421,7 @@ function noteStopFirst(tx: Tx, service: Service, slotId: SlotId, successor: Task
   tx.update('services', service.id, { updateStatus: { ...status, message } })
 }
 
+/** Whether the service still stores earlier specs, which it does until an update has worked. */
 function keepsReleases({ good, slotReleases }: Service): boolean {
   return good !== undefined || slotReleases !== undefined
 }

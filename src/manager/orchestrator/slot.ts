@@ -1,3 +1,6 @@
+// Helpers for slots. A slot is one replica of a service: a number for a replicated service, or a node for a global one.
+// The slot outlives its tasks, and a restart or an update puts a new task into it. A release is one version of the
+// service's spec. During an update, different slots run different releases.
 import { groupBy } from '../../env/group-by.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
@@ -36,13 +39,13 @@ export function getTargetRelease(service: Service, current: Task | undefined): R
   return isHeldBack(service) ? getSlotRelease(service, current) : service
 }
 
-/** Returns the release of the task that follows a current task. */
+/** Returns the release for the task that replaces the slot's current task. */
 export function chooseNextRelease(service: Service, current: Task): Release {
   // A task that is never restarted, such as an old migration, is followed by the newest release.
   return hasEndedForGood(service, current) ? service : getSlotRelease(service, current)
 }
 
-/** Describes the task to create for an empty slot, that is, one without `listFillingTasks`. */
+/** Describes the task to create for an empty slot, that is, a slot for which `listFillingTasks` returns nothing. */
 export function fillSlot(
   tasks: readonly Task[],
   { service, nodeOf }: SlotContext,
@@ -115,7 +118,8 @@ export function listFillingTasks(service: Service, tasks: readonly Task[]): read
 }
 
 /**
- * Whether a slot keeps its stopped task, because the restart policy does not replace it. A rollback does replace it.
+ * Whether a slot stays down, because the restart policy does not replace its stopped task. A rollback replaces the task
+ * regardless.
  */
 export function staysDown(service: Service, current: Task): boolean {
   const rollsBack = isRollback(service) && isUpdating(service)
@@ -154,7 +158,10 @@ export function getMoveTarget(task: Task, { service, nodeOf }: SlotContext): str
   return moveTo.nodeId
 }
 
-/** Returns the order in which a task is replaced, or undefined while its successor waits for the overlap check. */
+/**
+ * Returns whether a task is replaced start-first or stop-first. Returns undefined while `overlap-loop.ts` has yet to
+ * check whether the old and the new task can run at the same time.
+ */
 export function chooseUpdateOrder(
   task: Task,
   context: SlotContext,

@@ -1,10 +1,11 @@
+// Reads the replica count, the restart policy and the update settings from a service spec, and fills in Docker's
+// defaults for missing fields.
+// Source: moby/swarmkit api/defaults/service.go.
 import { nanosPerMs } from '../../model/text/duration.js'
 import { monitorPeriodMs } from '../../model/services/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isRollingBack } from '../../model/services/update-state.js'
 import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
-
-/** Defaults for missing parts of a spec. Source: moby/swarmkit api/defaults/service.go. */
 
 /** Returns the desired number of replicas of a replicated service. */
 export function getReplicaCount(spec: ServiceSpec): number {
@@ -42,7 +43,10 @@ export interface UpdateRules {
   readonly order: 'stop-first' | 'start-first'
 }
 
-/** Returns `RollbackConfig` if `isRollback`, which by default holds during a rollback. Otherwise `UpdateConfig`. */
+/**
+ * Returns the settings of `UpdateConfig`, or those of `RollbackConfig` during a rollback. `isRollback` overrides that
+ * choice.
+ */
 export function updateRules(
   service: Pick<Service, 'updateStatus'> & { readonly spec: ServiceSpec },
   isRollback = isRollingBack(service),
@@ -61,7 +65,10 @@ export function updateRules(
   }
 }
 
-/** Whether start-first is only the default of `skep deploy`, so that each new task needs an overlap check. */
+/**
+ * Whether the order is start-first only because that is the default of `skep deploy`, and not because the user asked
+ * for it. `overlap-loop.ts` must then check whether each new task can run beside the old one.
+ */
 export function checksOverlap(service: Service): boolean {
   const { compose } = service
   const isDemanded = isRollingBack(service) ? compose?.overlapsRollbacks : compose?.overlapsUpdates

@@ -1,3 +1,5 @@
+// Packs the orchestrator's planned changes into transactions of limited size. Many small services share one
+// transaction, and a large service is spread over several.
 import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import type { Tx } from '../../store/transaction.js'
@@ -24,8 +26,9 @@ export interface OwnedStep {
 }
 
 /**
- * Runs the steps in as few transactions as possible. The iterator is advanced only after the previous step has run.
- * @param queue gets back each service or slot that has a step that was taken from the iterator but not committed.
+ * Runs the steps in as few transactions as possible. The iterator is advanced only after the previous step has run, so
+ * a step can decide which steps follow.
+ * @param queue receives the owner of each step that was taken from the iterator but not committed, for a retry.
  */
 export async function writeSteps(
   env: Env,
@@ -51,7 +54,8 @@ export async function writeSteps(
         }
         if (owner === failed) continue
 
-        // An owner that may throw again gets a transaction to itself, so that it fails no other.
+        // An owner that has failed before gets a transaction to itself, so that it cannot fail the steps of other
+        // owners.
         hasSuspect ||= errors.isSuspect(owner)
         if (hasSuspect && owners.size > 0 && !owners.has(owner)) return
         owners.add(owner)

@@ -1,3 +1,5 @@
+// Shuts down the tasks of a service that a user has stopped. The service and its spec stay, so that it can start again.
+// Within a stack, services stop in reverse `depends_on` order.
 import type { Service, Task } from '../../model/objects.js'
 import { runsNoTasks } from '../../model/services/releases.js'
 import { isActiveTask, isDead, isLive, runsOnlyOnce } from '../../model/tasks/task-predicates.js'
@@ -7,7 +9,9 @@ import type { PlanStep } from './steps.js'
 import { listRelatedServices } from './dependencies/related.js'
 import { hasYetToEnd } from './status/service-state.js'
 
-/** Whether a service must run on, because one that depends on it is still shutting down. */
+/**
+ * Whether a stopped service must keep its tasks for now, because a service that depends on it is still shutting down.
+ */
 export function awaitsDependents(view: View, service: Service): boolean {
   const dependents = listRelatedServices(view, [service], 'dependents')
   // A service that is left over from an earlier deployment can form a cycle, whose members would wait forever.
@@ -29,7 +33,8 @@ function stop(tx: Tx, id: string): void {
   if (task === undefined || service === undefined || !runsNoTasks(service) || !needsStop(task)) return
   tx.update('tasks', id, {
     desiredState: TaskState.Shutdown,
-    // The slot must start again, whatever its restart policy says.
+    // With the restart condition `none`, the task would not be replaced when the service starts again. `retry`
+    // overrides that.
     ...(runsOnlyOnce(task) && !isDead(task) && { requested: { retry: true } }),
   })
 }

@@ -15,7 +15,7 @@ export interface NewTaskOptions extends Pick<
   'role' | 'returnsTo' | 'isRollback' | 'predecessor'
 > {
   readonly desiredState: TaskState
-  /** By default, the service's newest release. */
+  /** The version of the service's spec that the task runs. Default: the newest. */
   readonly release?: Release
   readonly jobIteration?: number
   readonly restart?: TaskRestart

@@ -14,6 +14,7 @@ const maxChanges = 100
 const maxBytes = 512 * 1024
 /** Estimated size of a new task in the Raft log, not counting the fields that it copies from its service. */
 const taskOverheadBytes = 800
+/** Estimated size of a task's update or removal in the Raft log. */
 const updateBytes = 150
 
 const copiedBytes = memoize(
@@ -23,8 +24,8 @@ const copiedBytes = memoize(
 const specBytes = memoize((spec: ServiceSpec) => JSON.stringify(spec).length)
 
 /**
- * Estimates a new task's size in the Raft log. A task copies its service's labels and endpoint. Only a task of an
- * earlier release copies the template too.
+ * Estimates a new task's size in the Raft log. Every task copies its service's labels and endpoint. The task template
+ * is shared with the service, and is copied only if the task runs an earlier spec.
  */
 function newTaskBytes(service: Service, { spec, registryAuth = '' }: Release): number {
   const bytes = spec === service.spec ? copiedBytes(spec) : specBytes(spec)
@@ -88,7 +89,9 @@ export class TaskWriter {
   }
 
   /**
-   * Makes a candidate the current task of its slot. It displaces all earlier tasks, because some may be newer than it.
+   * Makes a candidate (a replacement task that a rollout has created) the current task of its slot. Marks the slot's
+   * other tasks as `displaced`, so that `findCurrentTask` ignores them even if they are newer than the candidate.
+   * @param returnsTo the spec version to restore if the candidate never starts.
    * @param tasks all tasks of the slot.
    */
   commit(candidate: Task, returnsTo: number | undefined, tasks: readonly Task[]): void {
@@ -102,7 +105,7 @@ export class TaskWriter {
         returnsTo,
         ...(!waits && returnsTo !== undefined && { wasToldToRun: true }),
       },
-      // Its wait for the old task begins now.
+      // The candidate's timeout for the old task's shutdown counts from now.
       ...(waits && { notBeforeMs: Math.max(notBeforeMs, this.#tx.clusterMs) }),
     })
   }

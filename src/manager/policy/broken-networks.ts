@@ -1,3 +1,5 @@
+// Each node reports the peers that it cannot reach over the overlay network. From all these reports, this file works
+// out which nodes are at fault, so that the scheduler can avoid them and the status can name them.
 import { getOrInsert } from '../../env/maps.js'
 import { groupBy } from '../../env/group-by.js'
 import { memoize } from '../../env/memoize.js'
@@ -18,8 +20,8 @@ export interface Suspect {
 }
 
 /**
- * Whether a node has been back for long enough that no report of a lost link can date from its absence. Both ends keep
- * reporting the link until their next check.
+ * Whether a node's state has been unchanged for long enough that no report of a lost link can date from a time when the
+ * node was down. Both ends of a link keep reporting the loss until their next check.
  */
 export const isSettled = ({ status }: Node, nowMs: number): boolean =>
   nowMs - (status.sinceMs ?? -Infinity) >= 2 * faultSearchMs
@@ -66,11 +68,16 @@ function listLostLinks(nodes: readonly Node[]): readonly LostLink[] {
   return links
 }
 
-/** Whether the node and its peers agree that it is cut off. One side is not enough, because a report may be hostile. */
+/**
+ * Whether the node and at least one peer both report lost links. The reports of one side are not enough, because a
+ * compromised node could send false ones.
+ */
 export const isCutOff = ({ node, links }: Suspect): boolean =>
   links.some(({ from }) => from === node) && links.some(({ to }) => to === node)
 
-/** Returns the IDs of the nodes that new tasks in overlay networks avoid. These are never all nodes. */
+/**
+ * Returns the IDs of the nodes that new tasks with overlay networks must avoid. The result never includes all nodes.
+ */
 export const cutOffNodeIds = (nodes: readonly Node[], nowMs: number): readonly string[] =>
   findSuspects(nodes, nowMs)
     .filter(isCutOff)

@@ -4,7 +4,10 @@ import { hasCode } from '../../model/errors.js'
 import type { Secret } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
-/** Returns the certificate in a secret, or the reason why there is none. */
+/**
+ * Parses the TLS certificate and key that a user has stored in a secret for an HTTPS site. Returns an error message if
+ * the secret is missing or invalid.
+ */
 export function readSecretCertificate(view: View, name: string): SiteCertificate | string {
   const [secret] = view.secrets.by('name', name.toLowerCase())
   return secret === undefined ? `secret ${name} does not exist` : readSecret(secret)

@@ -1,7 +1,10 @@
+// Helpers for cluster volumes, which CSI plugins provide. The store records to which nodes a volume is published
+// (attached). After the swarm is restored from a backup, that record may be outdated, so the nodes must confirm it.
 import { isFreelyShared, findNodePlugin, type CsiVolume } from '../../model/volumes/cluster-volumes.js'
 import { getHostname, type Volume, type VolumePublishStatus } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
 
+/** Converts a stored volume to the form that CSI calls need, with the contents of its secrets. */
 export function toCsiVolume(view: View, { id, spec, info }: Volume): CsiVolume {
   const secrets = (spec.Secrets ?? []).map(({ Key = '', Secret = '' }): [string, string] => [
     Key,
@@ -24,10 +27,10 @@ export function setPublishStatus(tx: Tx, volume: Volume, nodeId: string, status?
 }
 
 /**
- * After a restore, the store may not know which node uses a volume. This marks each volume that allows only one writer,
- * so that no task mounts it until all nodes have confirmed their use of it.
- * @param pause also pauses these volumes. Use it if nodes may be missing from the store, because the leader cannot ask
- *   those.
+ * Marks each volume that allows only one writer, so that no task mounts the volume until all nodes have confirmed
+ * whether they use it. Called after a restore, when the store may not know which node uses a volume.
+ * @param pause also sets the availability of these volumes to `pause`. Use it if nodes may be missing from the store,
+ *   because the leader cannot ask nodes that it does not know.
  */
 export function markVolumesUnconfirmed(tx: Tx, pause: boolean): void {
   const nodes = tx.nodes.list().filter(({ witness }) => witness !== true)
@@ -51,7 +54,7 @@ export function markVolumesUnconfirmed(tx: Tx, pause: boolean): void {
 
 /** Why no task may mount a volume after a restore or recovery. */
 export interface VolumeUncertainty {
-  /** The words that follow the volume's name in a sentence. */
+  /** The reason, worded to follow the volume's name in a sentence, such as `is paused, because …`. */
   readonly text: string
   /** The node that has failed to confirm. Absent if none has, or if the volume is paused. */
   readonly failed?: { readonly nodeId: string; readonly hostname: string }

@@ -8,7 +8,7 @@ export function mustComplete(view: Pick<View, 'services'>, service: Service): bo
   return isJob(service.spec) || isAwaited(view, service, 'completed')
 }
 
-/** Whether another service depends on this one with this condition. */
+/** Whether another service lists this one in `depends_on` with the given condition. */
 export function isAwaited(
   view: Pick<View, 'services'>,
   { spec }: Service,

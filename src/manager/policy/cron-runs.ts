@@ -1,3 +1,5 @@
+// Records the start and the end of a cron job's runs in `Service.cron`. A cron job is a job with a schedule, and each
+// of its runs is one job iteration.
 import type { CronStatus, RunOutcome } from '../../model/services/cron.js'
 import type { Service } from '../../model/objects.js'
 import type { Tx } from '../../store/transaction.js'
@@ -22,7 +24,8 @@ export function startRun(tx: Tx, { id, jobStatus }: Service, cron: CronStatus): 
 export function withEndedRun(cron: CronStatus, outcome: RunOutcome, nowMs: number): CronStatus {
   const { run, skipped, ...rest } = cron
   if (run === undefined) return cron
-  // A run that started before the skipped one does not make up for it: a backup would lack the newer data.
+  // A successful run clears the record of a skipped run, but only if it started after the skip. An earlier run does not
+  // make up for the skipped one: for example, its backup would lack the newer data.
   const makesUp = outcome.result === 'succeeded' && run.iteration !== skipped?.afterIteration
   return {
     ...rest,

@@ -1,5 +1,6 @@
-// A slot has one current task, which restarts with its own release, and at most one candidate to replace it.
-// See `orchestrator/DESIGN.md`.
+// A slot is one replica of a service, such as `web.1`, and a release is one version of the service's spec. A slot has
+// one current task, which restarts with the release that it already has, even during an update. The slot may also have
+// one candidate: a task that a rollout has created to replace the current task. See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
 import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
@@ -19,9 +20,10 @@ import type { View } from '../../store/schema.js'
  * @param tasks all tasks of the slot.
  */
 export function findCurrentTask(tasks: readonly Task[]): Task | undefined {
+  // Leave out the tasks with a role: candidates, and the earlier tasks that a candidate has replaced.
   const committed = tasks.filter(({ rollout }) => rollout?.role === undefined)
   const live = committed.filter(isLive)
-  // Only `skep migrate` can bring several live ones.
+  // Normally at most one of these is meant to run. Only a swarm imported by `skep migrate` can have several.
   const current = live.find(isRunning) ?? findNewestTask(live) ?? findNewestTask(committed)
   return current === undefined || isMarkedForRemoval(current) ? undefined : current
 }
@@ -34,11 +36,13 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 /** Returns the release with which a slot's current task restarts, or with which a new slot starts. */
 export function getSlotRelease(service: Service, current: Task | undefined): Release {
   if (current === undefined || current.requested?.fallBack) {
-    // Until a release has proved good, a new slot gets what the others have.
+    // No release has worked yet, so use a release that other slots run, or else the newest one.
     if (service.good === undefined) return service.slotReleases?.[0] ?? service
-    // The good release, unless a newer one has run on the service's data and may have upgraded it.
+    // Use the last release that has worked, unless a newer one has run on the service's data and may have upgraded that
+    // data.
     return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
   }
+  // If the task has taken over the slot but its process never started, the slot returns to its earlier release.
   const { rollout: { returnsTo, wasToldToRun } = {}, status } = current
   const hasNotStarted =
     wasToldToRun === undefined || neverStarted(taskStateName(status.state), status.failure)

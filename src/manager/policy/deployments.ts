@@ -1,3 +1,6 @@
+// Reads and updates a stack's deployment history. Each entry of the history (`Deployment`) holds one version of the
+// stack's specs. Each deployment of that version is a run (`Attempt`), which ends with a verdict: done, failed or
+// superseded.
 import type { Attempt } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
@@ -43,7 +46,10 @@ export function storeVerdict(
   tx.update('deployments', id, { attempt: { ...attempt, ...verdict, durationMs } })
 }
 
-/** Returns a stack's last deployment, unless it is done or the stack has been repaired since. */
+/**
+ * Returns a stack's last deployment if it is still open: it is running, or it did not succeed and the stack has not
+ * been repaired since.
+ */
 export function findOpenDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
@@ -54,7 +60,10 @@ export function findOpenDeployment(
   return last
 }
 
-/** Returns the deployment of a stack that has no verdict yet. While the next one is stored, it may not be the last. */
+/**
+ * Returns a stack's deployment that has no verdict yet. That is not always the last entry, because the transaction that
+ * stores the next deployment calls this too.
+ */
 export function findRunningDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
@@ -70,8 +79,8 @@ export function listGoodDeployments(
   stack: string | undefined,
 ): readonly Deployment[] {
   const history = listDeployments(view, stack)
-  // The state alone misses some: an entry from `docker service update` has no attempt, and a repeated deployment
-  // replaces the attempt that worked. Later attempts still name those entries as `lastGood`.
+  // Checking the state is not enough: an entry from `docker service update` has no attempt, and deploying the same
+  // version again replaces the attempt that worked. Later attempts still name such entries as `lastGood`.
   const goodNumbers = new Set(history.map(({ attempt }) => attempt?.lastGood))
   return history.filter(({ number, attempt }) => attempt?.state === 'done' || goodNumbers.has(number))
 }
@@ -86,7 +95,10 @@ export function findLastGoodDeployment(
     .find((deployment) => deployment.number === attempt.lastGood && deployment.id !== id)
 }
 
-/** Takes a service off `Attempt.resumed`, so that the failure of its stack's deployment no longer stops it. */
+/**
+ * Removes a service from `Attempt.resumed`, the list of stopped services that a deployment has started. If the
+ * deployment fails, it then does not stop this service again.
+ */
 export function forgetResumed(tx: Tx, service: Service): void {
   const deployment = findOpenDeployment(tx, getStackName(service))
   if (!deployment?.attempt.resumed?.includes(service.spec.Name)) return

@@ -1,3 +1,6 @@
+// A swarm switches the WireGuard encryption of its overlay traffic on or off in phases (`EncryptionPhase`), and all
+// nodes must finish a phase before the next one begins. This file finds the nodes that take part, and those that hold
+// the switch up.
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { getEncryptionPhase, type EncryptionPhase } from '../../model/networks/encryption.js'
@@ -27,8 +30,8 @@ export function listNodesWithoutWireGuard(view: Pick<View, 'nodes'>): readonly N
 }
 
 /**
- * Lists the nodes that have not finished a phase of the switch. A disconnected node counts, because its containers may
- * still run. A node that is down gets the current phase when it returns.
+ * Lists the nodes that have not finished a phase of the switch. The switch waits for a disconnected node, because its
+ * containers may still run. It does not wait for a node that is down, which gets the current phase when it returns.
  */
 export function listAwaitedNodes(view: Pick<View, 'nodes'>, phase: EncryptionPhase): readonly Node[] {
   const nodes = listDataPathNodes(view)
@@ -42,7 +45,7 @@ export function listAwaitedNodes(view: Pick<View, 'nodes'>, phase: EncryptionPha
   })
 }
 
-/** Returns the phase to show to users. It is `on` only when no running node still accepts plain VXLAN for a switch. */
+/** Returns the phase to show to users. Users see `on` only once no running node still accepts unencrypted VXLAN. */
 export function getConfirmedPhase(view: Pick<View, 'clusters' | 'nodes'>): EncryptionPhase {
   const phase = getEncryptionPhase(getCluster(view))
   return phase === 'on' && listAwaitedNodes(view, phase).length > 0 ? 'switching-on' : phase

@@ -1,3 +1,5 @@
+// Counts and allocates Docker's generic resources, such as GPUs. A node offers each kind either as a count (`gpu=2`) or
+// as a list of names (`gpu=UUID1`, `gpu=UUID2`).
 import type { GenericResource } from '../../model/spec/index.js'
 
 /** A node's free generic resources, by kind. Each kind is either a count or a list of names, never both. */

@@ -1,4 +1,6 @@
-// Finds the ports and objects that earlier releases keep, although the newest spec no longer names them.
+// During an update, some replicas still run an earlier release (version of the service's spec), and restart with it.
+// This file finds the ports, networks, secrets and configs that such releases still need, although the newest spec no
+// longer names them.
 import { isDeepStrictEqual } from 'node:util'
 import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import type { Release, Service } from '../../model/objects.js'
@@ -34,9 +36,9 @@ function isReleaseInUse(view: View, service: Service, release: Release): boolean
 }
 
 /**
- * Makes services forget their earlier releases if one of those uses a secret, config or network that a user is
- * removing. Docker allows that removal during an update, and scripts rely on it. A service whose update is paused or
- * waits keeps its releases, because its slots restart with them.
+ * Makes services forget their earlier releases if one of these releases uses a secret, config or network that a user is
+ * removing. Docker allows that removal during an update, and scripts rely on it. A service keeps its releases while its
+ * update is paused or waits for a dependency, because its replicas still restart with them.
  * @param uses whether a spec needs the object.
  */
 export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
@@ -70,7 +72,7 @@ export function listKeptPorts(view: View, service: Service): readonly PortConfig
     const published = formatPublishedPort(port)
     // The newest release that publishes a port owns it.
     if (allPorts.find((other) => formatPublishedPort(other) === published) !== port) continue
-    // Another service may take the port, so that one deployment can move it.
+    // Give the port up if another service publishes it, so that one deployment can move a port between services.
     if (view.services.by('publishedPort', published).some(({ id }) => id !== service.id)) continue
     if (bypassesAccessRules(service, port)) continue
     kept.push(port)
@@ -78,7 +80,10 @@ export function listKeptPorts(view: View, service: Service): readonly PortConfig
   return kept
 }
 
-/** Whether clients could reach a site through this port, and so avoid its password or its list of allowed addresses. */
+/**
+ * Whether clients could reach a site (a service behind Skep's HTTP proxy) directly through this port, and so bypass the
+ * password or the list of allowed addresses that the proxy enforces.
+ */
 function bypassesAccessRules(service: Service, port: PortConfig): boolean {
   if (listAccessRules(service.spec.Labels).length === 0) return false
   return listLiveReleases(service).some(({ spec }) =>

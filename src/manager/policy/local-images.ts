@@ -1,3 +1,6 @@
+// A local image is an image that the swarm distributes itself, without a registry (`skep.image=local`). Managers store
+// such an image and send it to the nodes that need it. This file records which nodes have an image, and finds those
+// that wait for one.
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { getLocalDigest, localDigestOfTask, type FoundImage } from '../../model/images/local-images.js'
@@ -10,7 +13,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 
-/** The lists of a `LocalImage` that name the nodes that have it. */
+/** `storedOn` lists the nodes that keep the image in Skep's own storage, `cachedOn` those whose engine has it. */
 export type PresenceField = 'storedOn' | 'cachedOn'
 
 /** Records local images in the store. Call it in the same transaction that writes the services that use them. */
@@ -30,7 +33,8 @@ export function recordStorageNode(
     tx.localImages.get(id) ??
     tx.create('localImages', { id, platform, storedOn: [], cachedOn: [], transfers: {}, failures: {} })
   if (manifest === undefined) return image
-  // Engines compress differently, so one image can have several manifests. The swarm keeps one that it can reach.
+  // Engines compress layers differently, so one image can have several manifests. The swarm records only one, and
+  // switches to another manifest only if no reachable node stores the recorded one.
   if (manifest === image.manifest) setPresence(tx, id, 'storedOn', nodeId, true)
   else if (!listStorageNodes(tx, image).some(acceptsImageCalls))
     tx.update('localImages', id, { manifest, storedOn: [nodeId] })
@@ -81,6 +85,7 @@ export function findAwaitedImage(view: View, service: Service): AwaitedImage | u
   const { id, spec } = service
   const image = view.localImages.get(getLocalDigest(spec))
   if (image === undefined) return undefined
+  // The image is lost if all the nodes that store it are down.
   const isLost = listStorageNodes(view, image).every(({ status }) => status.state === 'down')
   const config = isRollback(service) ? spec.RollbackConfig : spec.UpdateConfig
   if (config?.Order === 'start-first' && !isLost) return undefined
@@ -103,6 +108,7 @@ export function findAwaitedImage(view: View, service: Service): AwaitedImage | u
   return nodes.size === 0 ? undefined : { image, nodes }
 }
 
+/** How many nodes `describeImageWait` lists by name. */
 const namedNodes = 3
 
 /**
@@ -141,7 +147,10 @@ export function findAwaitedDigest(task: Task): string | undefined {
   return isPreparing && isDesired(task) ? localDigestOfTask(task) : undefined
 }
 
-/** Lists the built images that services use now. The leader saves them with the swarm's state. */
+/**
+ * Lists the local images that services use now, so that the leader can include them in the swarm's backup. Empty if the
+ * swarm has no backup target.
+ */
 export function listImagesToSave(view: View): readonly LocalImage[] {
   if (getCluster(view)?.backupTarget === undefined) return []
   const digests = new Set(

@@ -2,8 +2,9 @@ import { getHostname, type Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 /**
- * Returns the word for a node in a suggested command, even if the node was removed. That is normally its hostname. A
- * worker chooses that name itself, so the ID is used if the name is ambiguous or is not one plain word.
+ * Returns the argument that identifies a node in a command that Skep suggests to the user, even if the node was
+ * removed. That is normally its hostname. A worker chooses its hostname itself, so the node's ID is used instead if the
+ * name is ambiguous or is not one plain word.
  */
 export function nodeArgument(
   view: View,

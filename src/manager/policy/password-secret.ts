@@ -1,9 +1,14 @@
+// Parses the htpasswd file that a user stores in a secret to protect a site with HTTP basic authentication. Traefik,
+// the swarm's HTTP proxy, checks the passwords.
 import { memoize } from '../../env/memoize.js'
 import type { Secret } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 const maxUsers = 100
-/** The hashes that Traefik knows. It computes one for each request, so the cost of bcrypt has a limit. */
+/**
+ * The hash formats that Traefik supports: bcrypt, Apache MD5 and SHA-1. Traefik computes a hash for each request, so
+ * bcrypt's cost factor is limited.
+ */
 const hashes = [
   /^\$2[aby]\$(0[4-9]|1[0-2])\$[./A-Za-z\d]{53}$/,
   /^\$apr1\$[./A-Za-z\d]{1,8}\$[./A-Za-z\d]{22}$/,
@@ -34,8 +39,8 @@ const readUsers = memoize(({ spec }: Secret): readonly string[] | string => {
 })
 
 /**
- * Whether a line is a valid `USER:HASH`. Traefik reads its file as a template, so a name may have only harmless
- * characters.
+ * Whether a line is a valid `USER:HASH`. Traefik evaluates its configuration file as a Go template, so user names are
+ * restricted to characters that cannot inject template code.
  */
 function isUser(line: string): boolean {
   const [, hash = ''] = /^[\w.@+-]{1,64}:(.*)$/.exec(line) ?? []

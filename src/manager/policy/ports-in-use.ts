@@ -13,6 +13,7 @@ export function listPortsInUse({
     (ports ?? []).some((other) => isSameNumber(other, port))
   const desired = spec.EndpointSpec?.Ports
   if (endpoint === undefined || endpoint.spec.Ports === desired) return endpoint?.ports ?? []
+  // Drop the ports that the previous spec (`endpoint.spec`) asked for by number and the new spec does not.
   return endpoint.ports.filter((port) => !includes(endpoint.spec.Ports, port) || includes(desired, port))
 }
 

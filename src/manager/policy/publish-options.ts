@@ -1,5 +1,6 @@
-// A change of a service's `PublishOptions` applies to its running tasks at once. But if the same update replaces those
-// tasks, they keep their old options until they stop.
+// `PublishOptions` are the service labels that decide which clients reach a published port, such as the addresses on
+// which it listens. A change of these options applies to the service's running tasks at once. But if the same update
+// also replaces the tasks, the old tasks keep their old options until they stop.
 import { isDeepStrictEqual } from 'node:util'
 import type { PublishOptions } from '../../model/networks/data-path.js'
 import { labelsReplaceTasks, type Labels } from '../../model/labels/index.js'
@@ -18,7 +19,10 @@ function storedOptions({ publishOptions, serviceAnnotations }: Task): PublishOpt
   return publishOptions ?? readOptions(serviceAnnotations.labels)
 }
 
-/** Whether the service's spec leaves the task running, apart from its placement. Agrees with `isTaskDirty`. */
+/**
+ * Whether the task matches the service's current spec, ignoring placement, so that no update replaces it. Must agree
+ * with `isTaskDirty`.
+ */
 function runsSpec(task: Task, { spec, specVersion }: Service): boolean {
   if (task.specVersion === specVersion) return true
   if (task.endpoint !== undefined && !isSameEndpoint(spec.EndpointSpec, task.endpoint.spec)) return false
@@ -26,14 +30,17 @@ function runsSpec(task: Task, { spec, specVersion }: Service): boolean {
   return sameButPlacement(task.spec, spec.TaskTemplate ?? {})
 }
 
-/** Returns the options of a task's own release, or undefined if those of its service apply. */
+/** Returns the old options that an outdated task keeps, or undefined if the service's current options apply. */
 export function ownPublishOptions(task: Task, service: Service): PublishOptions | undefined {
   const own = storedOptions(task)
   if (isDeepStrictEqual(own, readOptions(service.spec.Labels)) || runsSpec(task, service)) return undefined
   return own
 }
 
-/** Stores the service's options in the tasks that follow them. Call it before a write replaces the spec. */
+/**
+ * Copies the service's current options into its up-to-date tasks, so that the tasks keep these options if the next spec
+ * replaces them. Call it before a write replaces the spec.
+ */
 export function keepPublishOptions(tx: Tx, service: Service): void {
   if ((service.spec.EndpointSpec?.Ports ?? []).length === 0) return
   const publishOptions = readOptions(service.spec.Labels)

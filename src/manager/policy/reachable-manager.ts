@@ -4,7 +4,8 @@ import { wrongState } from '../../model/errors.js'
 export type WhyUnreachable = (addr: string) => Promise<string | undefined>
 
 /**
- * Refuses to make a node a manager if this manager cannot connect to it. It would get the keys, but could never vote.
+ * Refuses to make a node a manager if this manager cannot connect to the node. Such a node would receive the swarm's
+ * keys, but could never vote in Raft.
  * @param subject names the node in the error.
  * @throws {SwarmError} FailedPrecondition.
  */

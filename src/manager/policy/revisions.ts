@@ -1,3 +1,5 @@
+// A revision is a spec that a service had earlier. Docker keeps only one (`PreviousSpec`). Skep keeps the last
+// `revisionLimit`, so that a rollback can return to any of them.
 import { groupBy } from '../../env/group-by.js'
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
 import { listStoredSpecs } from '../../model/services/releases.js'
@@ -13,7 +15,10 @@ export function listRevisions(view: Pick<View, 'revisions'>, serviceId: string):
   return view.revisions.by('service', serviceId).toSorted((a, b) => a.number - b.number)
 }
 
-/** Returns the revision that the service's last rollback has replaced. A scale may have added others since. */
+/**
+ * Returns the revision that the service's last rollback has undone. It need not be the newest revision, because scaling
+ * the service adds revisions too.
+ */
 export function findLastUndoneRevision(
   view: Pick<View, 'revisions'>,
   serviceId: string,
@@ -21,13 +26,13 @@ export function findLastUndoneRevision(
   return listRevisions(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
 }
 
-/** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
+/** Returns the services' current specs, plus the specs that a single rollback of a service or a stack would restore. */
 export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
   const specs: WithName<ServiceSpec>[] = []
   for (const service of view.services.unsorted()) {
     specs.push(...listStoredSpecs(service))
-    // Scaling replaces the previous spec, but users still expect the last version to be there.
+    // Scaling overwrites `previousSpec`, but users still expect to be able to return to the previous image.
     const image = getImage(service.spec)
     const former = listRevisions(view, service.id).findLast(({ spec }) => getImage(spec) !== image)
     if (former !== undefined) specs.push(former.spec)
@@ -64,8 +69,8 @@ export function currentRevision(
 }
 
 /**
- * Saves the service's current spec as a revision. Call it in the transaction that replaces the spec. Deletes the oldest
- * revisions beyond `revisionLimit`. The spec's tasks keep its `PublishOptions`.
+ * Saves the service's current spec as a revision. Call it in the transaction that replaces the spec. Also deletes the
+ * oldest revisions beyond `revisionLimit`, and calls `keepPublishOptions` for the running tasks.
  */
 export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause): void {
   keepPublishOptions(tx, service)

@@ -1,17 +1,22 @@
-// Compares the parts of specs whose change replaces a task. Pure.
+// Decides whether two specs differ in a way that requires new tasks. Differences without any effect, such as the order
+// of the environment variables, do not count.
 import { memoize } from '../../env/memoize.js'
 import { byText } from '../../env/order.js'
 import type { EndpointSpec, Mount, TaskSpec } from '../../model/spec/index.js'
 import { isSameValue } from './equal.js'
 
-/** Caches comparisons, because every task of a service compares the same two spec objects. */
+/**
+ * Whether two task specs are equal apart from their placement. The result is cached, because every task of a service
+ * compares the same two spec objects.
+ */
 export const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
   isSameValue(comparable(old), comparable(current)),
 )
 
 /**
- * Leaves out the placement, and sorts the lists whose order means nothing, because `docker service update` reorders
- * them. The order of name servers, search domains, hosts and networks decides what a name resolves to.
+ * Normalizes a task spec for comparison. Leaves out the placement, and sorts the lists whose order has no effect,
+ * because `docker service update` reorders them. Name servers, search domains, hosts and networks stay unsorted,
+ * because their order decides what a name resolves to.
  */
 const comparable = memoize((spec: TaskSpec): object => {
   const { ContainerSpec: container = {}, Resources: resources, ...rest } = spec
@@ -43,7 +48,10 @@ const comparable = memoize((spec: TaskSpec): object => {
   }
 })
 
-/** A service may have thousands of variables, and copies of its spec share that list. */
+/**
+ * Sorts environment variables by name. Cached, because a service may have thousands, and copies of its spec share the
+ * list.
+ */
 const sortVariables = memoize((entries: readonly string[]) =>
   sortedBy(entries, (entry) => entry.split('=', 1)[0]),
 )
@@ -53,7 +61,7 @@ function withoutFinalSlash({ Target = '', ...rest }: Mount): Mount {
   return { ...rest, Target: Target.replace(/\/$/, '') }
 }
 
-/** Items with the same key keep their order, because the last one wins. */
+/** A stable sort. Items with the same key must keep their order, because the last one overrides the others. */
 function sortedBy<T>(
   items: readonly T[] | undefined,
   keyOf: (item: T) => string | undefined = JSON.stringify,

@@ -13,9 +13,9 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
 }
 
 /**
- * The patch for a stopped service that is started with a new spec (a release). The user may have stopped the service
- * because its earlier releases were harmful, so Skep forgets them: no task restarts with one, and an automatic rollback
- * stops the service again instead of returning to one.
+ * The patch for a stopped service that is started with a new spec. The user may have stopped the service because its
+ * earlier specs (releases) were harmful, so Skep forgets them. No task then restarts with an earlier release, and an
+ * automatic rollback stops the service again instead of running one.
  */
 export const forgetReleasesPatch: Patch<Service> = {
   wasStopped: true,

@@ -18,7 +18,7 @@ export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: strin
   })
 }
 
-/** Gives up a task whose node will never report its end. */
+/** Marks a task as ORPHANED, because its node will never report the task's end. */
 export function orphanTask(tx: Tx, taskId: string, message: string): void {
   const task = tx.tasks.get(taskId)
   if (task === undefined || isDead(task)) return
@@ -27,7 +27,10 @@ export function orphanTask(tx: Tx, taskId: string, message: string): void {
   })
 }
 
-/** Stops a task while Skep works on its data. The slot gets a new task, whatever its restart policy says. */
+/**
+ * Stops a task so that Skep can work on its volume. The task is replaced even if its restart condition is `none`,
+ * unless it is a one-off command.
+ */
 export function interruptTask(tx: Tx, task: Task, reason: string): void {
   stopTask(tx, task.id, 'volume enforcer', reason)
   if (runsOnlyOnce(task) && !(oneOffLabel in task.serviceAnnotations.labels) && tx.tasks.get(task.id))

@@ -21,7 +21,9 @@ export class ClusterFacts {
   readonly #selections = new Map<string, Selection>()
   /** IDs of the services that have a required anti-affinity. */
   #antiAffinityServiceIds: Set<string> | undefined
-  /** Tracks where cluster volumes are in use. The caller must add the tasks that use them, with `setTask`. */
+  /**
+   * Tracks where cluster volumes are in use. The caller must register the tasks that use them, with `volumes.setTask`.
+   */
   readonly volumes: VolumeSet
 
   constructor({ view, clock }: TimedView) {

@@ -17,6 +17,7 @@ export class DataTasks {
    * increases on every cluster change that could let a task fit. Undefined forces another pass.
    */
   #triedAt: number | undefined
+  /** The assigned tasks, by volume or replica (see `placed`), and then by task ID. */
   readonly #placed = new Map<string, Map<string, Task>>()
   /** The keys under which each task is listed in `#placed`, by task ID. */
   readonly #keys = new Map<string, readonly string[]>()

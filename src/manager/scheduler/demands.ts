@@ -40,7 +40,7 @@ export function listHarderDemands(
   classes: NodeClasses,
 ): readonly Demand[] {
   const countChoices = memoize(({ tasks, requirements }: Demand) => {
-    // The task of a global service has its node already.
+    // A global service's task is tied to one node, so it has no choice.
     if (tasks[0]?.nodeId !== undefined) return 0
     let count = 0
     for (const leaf of classes.get(requirements).leaves()) count += leaf.size

@@ -1,3 +1,5 @@
+// Implements `skep explain`: says for each node why a task does or does not fit there, using the scheduler's own
+// filters.
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import { getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
@@ -36,7 +38,7 @@ export interface TaskExplanation {
 interface ExplainOptions {
   /** Tasks to count instead of the stored ones with the same IDs, for a plan that moves several tasks. */
   readonly assumed?: readonly Task[]
-  /** Default: everyone who may see the task. */
+  /** The stacks whose names the explanation may mention. Default: only what every reader of the task may see. */
   readonly visibility?: Visibility
 }
 
@@ -150,7 +152,7 @@ function summarizeTask(task: Task, view: View, nowMs: number, visibility: Visibi
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
   if (runsAsDesired(task) && why === '' && node?.spec.Availability === 'drain')
     return `${what}${where} (waits to be moved off its node, which is being drained)`
-  // Once a task has started, its message only names that step.
+  // Once a task has started, its status message only repeats the last step, so leave the message out.
   const hasFailedLater = status.state === TaskState.Failed && status.failure !== 'start'
   const isStep = hasFailedLater || isRunning(task)
   const more = [isStep ? '' : status.message, why].filter((text) => text !== '').join(': ')

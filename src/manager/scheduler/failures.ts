@@ -1,5 +1,6 @@
 /** Once a service has failed this many times on a node recently, the scheduler uses that node only as a last resort. */
 const manyFailures = 5
+/** How long a failure is remembered. */
 const memoryMs = 5 * 60_000
 
 /**

@@ -49,7 +49,7 @@ export function listTasksInTheWay(store: TimedView, task: Task, others: readonly
     const stopping = listStoppingTasks(view, nodeId)
     if (!fitsWithout(store, task, nodeId, [...othersOnNode, ...stopping])) continue
 
-    // Spare each task that does not have to go.
+    // Minimize the list: leave out each task that the new task fits beside.
     let inTheWay = othersOnNode
     for (const spared of othersOnNode) {
       const rest = inTheWay.filter((other) => other !== spared)
@@ -122,7 +122,8 @@ function createFitTest(store: TimedView, task: Task, others: readonly Task[]): (
     }
   }
 
-  // Some filters ask whether the swarm has any node with a data path, or any real node. One of each is enough too.
+  // Some filters ask whether the swarm has any node that supports overlay networks, or any node that is not simulated.
+  // One node of each kind is enough for that.
   const nodes = new NodeSet()
   const sampleNodes = [view.nodes.list().find(isOnDataPath), view.nodes.list().find(isRealNode)]
   const partnerNodes = partners.map((partner) => view.nodes.get(partner.nodeId))

@@ -19,9 +19,9 @@ export interface TaskPlacement {
 }
 
 interface ServiceState {
-  /** See `Failures.of`. */
+  /** The number of recent failures of the service on each node that has many, by node ID. See `Failures.of`. */
   readonly failures: ReadonlyMap<string, number>
-  /** See `Replacements.listReplaced`. */
+  /** The service's tasks that are being replaced, which spreading ignores. See `Replacements.listReplaced`. */
   readonly replaced: readonly Task[]
 }
 
@@ -74,10 +74,12 @@ export class GroupPlan {
     return this.#placements
   }
 
+  /** Builds the tree of spread preferences, such as zones and racks. Each leaf ranks its own nodes. */
   #growTree(nodeClass: NodeClass): void {
     const { requirements, failures } = this.#view
     const active = () => this.#nodes.activeByNode(requirements.serviceId)
-    // Most rankings never need these nodes, so they are grouped on demand.
+    // `others` groups by leaf the nodes that already run the service or have failed it. Most rankings never need these
+    // nodes, so the grouping is lazy.
     const failing = () => [...failures.keys()].flatMap((nodeId) => this.#nodes.get(nodeId) ?? [])
     let byLeaf: ReadonlyMap<Leaf | undefined, readonly NodeInfo[]> | undefined
     const others = () =>

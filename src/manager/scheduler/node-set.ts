@@ -95,7 +95,7 @@ export class NodeSet implements Neighbours {
     this.#setLoad(task.id, computeLoad(task, nodeId, generics))
   }
 
-  /** Runs `look` on the nodes as they would be if a task had ended. */
+  /** Calls `look` with a task's load temporarily removed, as if the task had ended. */
   without<T>(taskId: string, look: () => T): T {
     const load = this.#loads.get(taskId)
     const { improvements } = this
@@ -106,12 +106,15 @@ export class NodeSet implements Neighbours {
     return result
   }
 
-  /** Whether the task counts on a node. */
+  /** Whether the task's load is counted on some node. */
   has(taskId: string): boolean {
     return this.#loads.has(taskId)
   }
 
-  /** Runs `look` while the nodes reserve capacity for the tasks that `place` places. Then frees that capacity again. */
+  /**
+   * Calls `place` to put some tasks on nodes tentatively, calls `look` while these tasks hold their capacity, and then
+   * removes them again.
+   */
   reservingCapacity<T>(place: () => readonly Task[], look: () => T): T {
     const before = this.improvements
     const loads = place().flatMap(({ id }) => this.#loads.get(id) ?? [])

@@ -1,3 +1,6 @@
+// The scheduler's decisions. Most pending tasks are placed in groups with the same service and spec. Tasks with local
+// data, and tasks whose node is already chosen, are placed one by one. A replacement that fits only once the old task
+// has stopped is assigned "provisionally" (`insteadOf`), and is "released" to start when the old task has ended.
 import { isDeepStrictEqual } from 'node:util'
 import { getTaskVisibility } from '../../model/access/visibility.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
@@ -42,9 +45,12 @@ export type Decision =
       readonly volumes: readonly TaskVolume[]
       /** Whether the orchestrator had already chosen the node, as it does for global services. */
       readonly preassigned: boolean
-      /** See `Task.assignment.insteadOf`. */
+      /** The ID of the task that must end before this one may start. See `Task.assignment.insteadOf`. */
       readonly insteadOf?: string
-      /** The ID of the slot's candidate, if this task takes its resources until the commit. */
+      /**
+       * Set if this restarted task takes back the resources of the replacement that an update has created in the same
+       * slot. Holds the ID of that replacement, which must then wait.
+       */
       readonly aheadOf?: string
     }
   /** The predecessor that blocked this task has ended, so the task may start with these cluster volumes. */
@@ -85,7 +91,8 @@ const decisionsPerStep = 200
 /** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
 /**
- * With more waiting groups than this, a task no longer leaves capacity for others, because that takes quadratic time.
+ * A task normally leaves capacity for waiting tasks that are harder to place (see `demands.ts`). That takes quadratic
+ * time, so it is skipped if more groups than this are waiting.
  */
 const maxGroupsToFit = 50
 /** Minimum interval between updates of the scheduling error on a group of pending tasks. */
@@ -107,7 +114,7 @@ export class Planner {
   readonly #needResources = new TaskQueue()
   /** The assigned tasks that have `insteadOf`, by ID. */
   readonly #provisional = new Map<string, Task>()
-  /** The decisions that need no node, and that `step` has yet to return, by task ID. */
+  /** Decisions that need no search for a node, such as `shut down`, by task ID. The next `step` returns them. */
   readonly #decided = new Map<string, Decision>()
   readonly #facts: ClusterFacts
   readonly #replacements: Replacements
@@ -156,14 +163,14 @@ export class Planner {
     this.#decided.delete(task.id)
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
-    // The slot's other task can now share this one's resources.
+    // Once this task is assigned, a pending task of the same slot (replica) may fit by sharing its resources, so retry.
     const others = task.status.state === TaskState.Assigned ? listOtherSlotTasks(this.#facts.view, task) : []
     if (others.some((mate) => awaitsScheduling(mate) && this.#replacements.note(mate))) this.nodes.improve()
     const isPending = task.status.state === TaskState.Pending
     const hasData = this.#hasData(task)
     if (hasData) this.#dataTasks.set(task)
     else this.#dataTasks.delete(task.id)
-    // The plan of the current turn would still count the predecessor.
+    // If the task replaces another one, discard the cached plan, which still counts the replaced task when spreading.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
     if (awaitsScheduling(task) && takesResources(task)) this.#needResources.set(task)
@@ -193,7 +200,7 @@ export class Planner {
     if (task.status.err !== reason) this.#decided.set(task.id, { kind: 'explain', taskId: task.id, reason })
   }
 
-  /** Decides nothing for a task until the next `setTask`. An assigned task keeps its share of its node. */
+  /** Ignores a task until the next `setTask`, for example after an error. An assigned task still counts on its node. */
   setAside(task: Task): void {
     if (isAssigned(task)) this.#provisional.delete(task.id)
     else this.removeTask(task.id)
@@ -233,7 +240,8 @@ export class Planner {
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#hasData(task))
       return undefined
-    // The tasks that it should leave capacity for may not exist yet.
+    // A task with reservations or host ports goes through the queue, because it should leave capacity for tasks that
+    // are harder to place, and these may not have been created yet.
     if (takesResources(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     // Until this transaction commits, the old task still counts against its node.
@@ -293,7 +301,7 @@ export class Planner {
     this.#preassigned.set(task.id, { task, triedAt: isReported ? triedAt : undefined, reason })
   }
 
-  /** Sets the tasks aside if their decision throws, which also undoes the placements that it has assumed. */
+  /** Calls `decide`. If that throws, sets the tasks aside, which also undoes their tentative placements. */
   #tryTasks<T>(tasks: readonly Task[], decide: () => T): T | undefined {
     try {
       return decide()
@@ -345,9 +353,10 @@ export class Planner {
   }
 
   /**
-   * Places a task that fits only in place of its slot's other task (see `findTaskSharingResources`). The node can then
-   * prepare a candidate while the current task runs. The task gets its cluster volumes later, from `#release`.
-   * @param nodeId the node, if the task's data has decided that.
+   * Assigns a task provisionally, if it fits only in place of its slot's other task (see `findTaskSharingResources`).
+   * The node can then pull the new task's image while the old task still runs. The task gets its cluster volumes later,
+   * from `#release`.
+   * @param nodeId the node, if the location of the task's data dictates one.
    */
   #placeInstead(task: Task, requirements: Requirements, nodeId?: string): Assignment | undefined {
     const { view } = this.#facts
@@ -369,7 +378,8 @@ export class Planner {
     this.nodes.assume(task, state.node.id, generics)
     return {
       ...toAssignment({ task, nodeId: state.node.id, generics, volumes: [] }),
-      // A current task that restarts does not wait for the candidate. The candidate waits for it.
+      // If `old` is an update's waiting replacement (a candidate), then `task` restarts the slot's current task. The
+      // restart goes first, and the candidate waits.
       ...(isCandidate(old) ? { aheadOf: old.id } : { insteadOf: old.id }),
     }
   }
@@ -449,6 +459,7 @@ export class Planner {
     return decisions.length === 0 ? undefined : decisions
   }
 
+  /** Assigns a task to a node that is already chosen, or explains why the task does not fit there. */
   #confirm(entry: Preassigned, nodeId = entry.task.nodeId): Decision | undefined {
     if (nodeId === undefined) return undefined
     const { task } = entry
@@ -539,7 +550,10 @@ export class Planner {
     return [...placed, ...plan().place(tasks.slice(placed.length))]
   }
 
-  /** Returns what the other waiting groups still need. @param placing some tasks of the group that is being placed. */
+  /**
+   * Returns the demands of the other waiting groups.
+   * @param placing some tasks of the group that is being placed.
+   */
   #listOtherDemands(placing: readonly Task[]): readonly Demand[] {
     if (this.#needResources.groupCount > maxGroupsToFit) return []
     const demands: Demand[] = []
@@ -556,7 +570,7 @@ export class Planner {
     return demands
   }
 
-  /** Assumes the nodes that these tasks would get now, and returns the tasks. */
+  /** Counts these tasks on the nodes that they would get now, without deciding anything. Returns the tasks. */
   #placeTentatively({ tasks, requirements }: Demand, nowMs: number): readonly Task[] {
     const free = tasks.filter(({ nodeId }) => nodeId === undefined)
     const [first] = free

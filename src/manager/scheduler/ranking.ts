@@ -1,3 +1,5 @@
+// Chooses the best node among those that pass the filters, by the service's placement strategy
+// (`skep.placement.strategy`): Docker's default, `spread`, `binpack` or `random`.
 import { createHash } from 'node:crypto'
 import { meetsAffinity } from './filters/load.js'
 import { hasCapacity } from './filters/index.js'
@@ -111,7 +113,7 @@ function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   }
 }
 
-/** A node whose task is being replaced is emptier than the others in its bucket. */
+/** Yields a bucket's nodes, starting with those whose task is being replaced, because they will soon be emptier. */
 function* replacedFirst(
   bucket: ReadonlySet<NodeInfo> | undefined,
   { replaced }: RankingView,

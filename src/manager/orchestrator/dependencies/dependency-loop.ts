@@ -78,11 +78,15 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
   return undefined
 }
 
-/** Whether a service that began to wait now could wait forever, because of its stack's last deployment. */
+/**
+ * Whether the service could wait forever if it began to wait for its dependencies now. That can happen while its
+ * stack's last deployment has not succeeded.
+ */
 export function mayWaitForever(view: View, service: Service, nowMs: number): boolean {
   const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined) return false
-  // A stop supersedes a deployment, but leaves its releases in place.
+  // Stopping a service marks the deployment as superseded, but the services keep the specs that the deployment gave
+  // them. So the dependencies may still be met.
   if (deployment.attempt.state !== 'superseded') return true
   return listDependencies(view, service, nowMs).some((dependency) =>
     lacksNamedRelease(view, deployment, dependency),
@@ -90,7 +94,7 @@ export function mayWaitForever(view: View, service: Service, nowMs: number): boo
 }
 
 /**
- * Whether a required dependency no longer has the release that the deployment gave it. For example, a migration that was
+ * Whether a required dependency no longer has the spec that the deployment gave it. For example, a migration that was
  * rolled back, removed or scaled to zero must not let its dependents start.
  */
 function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
@@ -107,7 +111,7 @@ function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, requi
  */
 function listDependencies(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
   const byName = new Map(dependsOn.map((dependency) => [dependency.dependsOn, dependency]))
-  // The loop also visits the names that it adds.
+  // Iterating over a `Map` also visits the entries that are added meanwhile, so this follows whole chains.
   for (const name of byName.keys()) {
     const [other] = view.services.by('name', name.toLowerCase())
     if (other === undefined || computeServiceState(view, other, nowMs).state !== 'complete') continue
@@ -124,7 +128,7 @@ const hasNoReplicas = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas 
 function isMet(view: View, other: Service, { condition, required }: Dependency, nowMs: number): boolean {
   if (other.isStopped) return !required
   const { state } = computeServiceState(view, other, nowMs)
-  // It was scaled to zero, or has done its work.
+  // The dependency was scaled to zero, or has run to completion.
   if (state === 'stopped' || state === 'complete') return true
   if (state === 'exited' && condition === 'started') return true
 

@@ -28,7 +28,7 @@ export function listRelatedServices(
     for (const edge of edgesByName.get(name) ?? []) reached.add(edge[to])
   }
   for (const { spec } of services) addNeighbours(spec.Name)
-  // The loop also visits the names that it adds.
+  // Iterating over a `Set` also visits the names that are added meanwhile, so this finds the indirect ones too.
   for (const name of reached) addNeighbours(name)
   return stackServices.filter(({ spec }) => reached.has(spec.Name))
 }
@@ -37,8 +37,8 @@ export function listRelatedServices(
 const warmUpMs = 120_000
 
 /**
- * Whether a service depends on one that should run, but may not work now. That includes indirect dependencies, because an
- * application often names only its migration, which names the database.
+ * Whether one of the service's dependencies should be running, but is down or still starting. Indirect dependencies
+ * count too, because an application often depends only on its migration, which depends on the database.
  * @param nowMs cluster time.
  */
 export function lacksDependency(view: View, service: Service, nowMs: number): boolean {
@@ -57,8 +57,8 @@ function isWorking(view: View, task: Task, nowMs: number): boolean {
 }
 
 /**
- * Whether the task replaces one with the same spec. Checks the slot too, because `restart` is not set after a node was
- * down.
+ * Whether the task replaces one with the same spec. Also looks at the slot's other tasks, because `Task.restart` is not
+ * set when a task is replaced because its node was down.
  */
 function hasRestarted(view: View, task: Task): boolean {
   const isPredecessor = (other: Task) => !isLive(other) && other.specVersion === task.specVersion

@@ -71,7 +71,8 @@ export function planEnforcement(
   for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
     const fits = tryKey(task.id, () => {
       if (!matchesConstraints(node, task, serviceOf)) return false
-      // A task that waits for its predecessor's resources has none of its own yet.
+      // A task with `insteadOf` will take over the resources of the task that it replaces, so it needs none of its own
+      // yet.
       if (free === undefined || task.assignment?.insteadOf !== undefined) return true
       return take(free, task)
     })
@@ -86,8 +87,8 @@ function inOrderOfKeeping(a: Task, b: Task): number {
 }
 
 /**
- * Whether the node meets the task's own constraints or its service's. If it fails only the newer ones, the update moves
- * the task.
+ * Whether the node meets the constraints of the task's spec, or those of the service's newest spec. If the node fails
+ * only the newer constraints, the rolling update moves the task, so the enforcer leaves the task alone.
  */
 function matchesConstraints(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
   const service = task.serviceId === undefined ? undefined : serviceOf(task.serviceId)

@@ -1,3 +1,6 @@
+// Starts and ends the runs of cron jobs. Schedules follow the leader's wall clock, which can jump. So each job stores
+// the time spans that it has already handled (`CronStatus.handled`), and never runs twice for the same time. Timeouts
+// use cluster time, which does not jump.
 import type { Logger } from '../../../env/log.js'
 import { parseCronRules, nextRunMs, type RunOutcome, type TimeSpan } from '../../../model/services/cron.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'

@@ -76,9 +76,10 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
   function reconcile(tx: Tx, id: string): number {
     dirty.forget(id)
     const service = tx.services.get(id)
-    // The service loop ends the tasks of removed and stopped jobs.
+    // Nothing to do here for a removed or stopped job, because the service loop stops its tasks.
     if (service === undefined || runsNoTasks(service)) return 0
     for (const task of tx.tasks.by('service', id)) {
+      // Store the verdict of each newly failed task before the plan below replaces the task.
       if (!hasFailed(task) || !isDesired(task) || task.verdict !== undefined) continue
       const verdict = judgeTask(tx, service, task)
       if (verdict !== undefined) tx.update('tasks', task.id, { verdict })
@@ -95,7 +96,8 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
       historyLimit: getHistoryLimit(service, historyLimit(tx)),
     }
     const plan = planJob(view)
-    // While a cron job's new release waits for its dependencies, runs use the earlier release.
+    // While a cron job's new spec waits for its dependencies, runs still use the last spec that has worked
+    // (`Service.good`). Otherwise, a job needs no earlier spec.
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined
     if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
     const release = keepsGood ? (getFallbackRelease(service) ?? service) : service

@@ -1,3 +1,5 @@
+// Decides which tasks of a replicated or global job to create, start, stop or delete. Each execution of a job is an
+// iteration. A slot is one of the completions that the iteration needs, or one node for a global job.
 import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
@@ -45,7 +47,10 @@ export interface JobPlan {
   readonly isFinished: boolean
 }
 
-/** What must happen in one slot. One transaction writes all of it, so that no attempt is forgotten. */
+/**
+ * The actions for one slot. They are written in one transaction, so that a failed task is never stopped without its
+ * restart attempt being counted.
+ */
 interface SlotOutcome {
   readonly state: 'complete' | 'running' | 'given up' | 'empty'
   readonly shutdown?: readonly Task[]
@@ -92,7 +97,7 @@ export function planJob(view: JobView): JobPlan {
   }
 }
 
-/** Whether a task of a cron job's previous run has yet to stop. Its runs never overlap. */
+/** Whether a task of a cron job's previous run has yet to stop. The runs of a cron job must never overlap. */
 function awaitsPreviousRun({ service, nodeOf }: JobView, oldTasks: readonly Task[]): boolean {
   if (service.cron === undefined) return false
   // The plan tells these tasks to stop, so treat them as stopping already.

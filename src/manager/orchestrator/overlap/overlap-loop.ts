@@ -1,3 +1,6 @@
+// `skep deploy` makes updates start-first by default, so that the old and the new task overlap. That is safe only if
+// the task is a server, and the node has enough memory for both. This loop asks the nodes, and stores the result in
+// `Task.rollout.overlap`. If there is an obstacle, the slot is updated stop-first instead.
 import { getHostname, type Node, type Overlap, type Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning, findNewestTask, standsBy } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -9,16 +12,22 @@ import type { LoopFactory } from '../../loop/loop.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { checksOverlap, statusTimeMs } from '../spec.js'
 
-/** Makes an `overlapCall`. */
+/** Asks a node for its memory use, and whether the given task accepts connections (see `overlapCall`). */
 export type AskNode = (nodeId: string, taskId: string, signal: AbortSignal) => Promise<OverlapFacts>
 
-/** A node may only be reconnecting, for example to a new leader. After this many retries, the old task stops first. */
+/**
+ * A failed call is retried, because the node may only be reconnecting, for example to a new leader. After this many
+ * retries, the update falls back to stop-first.
+ */
 const maxRetries = 4
 const unmeasured = { memoryBytes: 0, obstacle: 'a node did not report its memory' }
 
 /** The safety factor for a new task's memory. It may need more than the old task, and the kernel needs page cache. */
 const margin = 1.1
-/** A task may grow to its predecessor's size for this long after its start. */
+/**
+ * For this long after its start, a new task is assumed to be still growing to the memory use of the task that it
+ * replaces.
+ */
 const growthMs = 60_000
 
 /** The leader's findings about a task that is about to be replaced. */
@@ -32,7 +41,7 @@ interface Survey {
   readonly target: OverlapFacts
 }
 
-/** Decides whether each prepared successor may start while the old task still runs. See `checksOverlap`. */
+/** Decides for each new task in state READY whether it may start while the old task still runs. See `checksOverlap`. */
 export function createOverlapLoop(ask: AskNode): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const tasks = newQueue()
@@ -55,7 +64,8 @@ export function createOverlapLoop(ask: AskNode): LoopFactory {
         if (tasks.failures(id) < maxRetries) throw error
         return undefined
       })
-      // The transaction sees all earlier verdicts, so no two tasks are promised the same memory.
+      // Decide inside the transaction, which sees all earlier decisions, so that no two tasks count on the same free
+      // memory.
       await store.update((tx) => {
         if (tx.tasks.get(id) === undefined) return
         const overlap = survey ? judgeOverlap(tx, survey, tx.clusterMs) : unmeasured
@@ -112,7 +122,7 @@ function growthBytes(view: View, task: Task, memory: ReadonlyMap<string, TaskMem
   const expected = old?.lastMemoryBytes ?? old?.memoryBytes ?? overlap?.memoryBytes ?? 0
   const mayOverlap = overlap !== undefined && overlap.obstacle === undefined
   const mayStart = task.desiredState > TaskState.Ready || mayOverlap
-  // A task that waits for the old one to stop gets that one's memory.
+  // A task that starts only after the old task has stopped reuses the old task's memory.
   const held = mayStart ? memory.get(task.id) : old
   return Math.max(0, expected - (held?.memoryBytes ?? 0))
 }

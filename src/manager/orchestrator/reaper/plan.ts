@@ -1,3 +1,5 @@
+// Decides which old tasks the task reaper deletes. Each slot (replica) keeps a few ended tasks as its history, which
+// `docker service ps` shows. Docker's `--task-history-limit` sets how many.
 import { confinedLabel } from '../../../model/access/access.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
@@ -18,8 +20,8 @@ export function historyLimit(view: Pick<View, 'clusters'>): number {
 }
 
 /**
- * Returns the history limit for one service. In a deployed stack, the last ended task stays beside the current one,
- * because `skep deploy` shows why it failed.
+ * Returns the history limit for one service. A service from `skep deploy` keeps at least one ended task besides the
+ * current one, because `skep deploy` shows why that task failed.
  */
 export function getHistoryLimit({ compose }: Service, limit: number): number {
   return limit >= 0 && compose !== undefined ? Math.max(limit, 2) : limit
@@ -45,11 +47,11 @@ export interface HistoryPlan {
 /**
  * Selects the tasks to delete from a slot because it exceeds the task history limit. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the slot's current task, which
- * says whether the slot restarts, and with which release. It also keeps a task that has ended but is still meant
- * to run, until that task is replaced.
+ * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, this keeps the slot's current task even if
+ * it has ended, because that task determines whether the slot restarts, and with which spec. It also keeps a task that
+ * has ended but is still meant to run, until that task is replaced.
  * @param limit a negative value keeps all tasks.
- * @param mustStay whether a task stays in addition to the limit.
+ * @param mustStay selects tasks that are never deleted, and do not count against the limit.
  */
 export function planHistory(
   service: Service,
@@ -58,14 +60,16 @@ export function planHistory(
   mustStay: (task: Task) => boolean = () => false,
 ): HistoryPlan {
   const { maxAttempts } = getRestartRules(service.spec.TaskTemplate?.RestartPolicy)
-  // Docker keeps a task for each attempt. A deployer must not multiply the size of its history in that way.
+  // With `MaxAttempts`, Docker keeps one task for each restart attempt. That does not apply to the services of a
+  // deployer (a user restricted to certain stacks), who could otherwise fill the store with tasks.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined
   const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : getHistoryLimit(service, limit)
   const counted = tasks.filter((task) => !mustStay(task))
   const surplus = counted.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const current = findCurrentTask(tasks)
-  // The node deletes anonymous volumes with their last task. So that task stays until its successor has taken them over.
+  // A node deletes anonymous volumes together with the last task that used them. So keep that task until its successor
+  // has taken the volumes over.
   const owner = findLastOwner(tasks)
   const isAwaited = (task: Task) =>
     task === owner &&
@@ -81,8 +85,8 @@ export function planHistory(
 }
 
 /**
- * Sorts ended tasks, oldest first. The first failure of a crash loop stays longer than all but the latest task, which
- * explains the service's state.
+ * Sorts ended tasks in the order of their deletion, oldest first. The first failure of a crash loop moves to the
+ * second-last place. The latest task stays last, because it explains the service's state.
  */
 function sortForDeletion(tasks: readonly Task[], firstFailure: Task | undefined): readonly Task[] {
   const earlier = tasks.toSorted((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))

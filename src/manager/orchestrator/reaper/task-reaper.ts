@@ -8,17 +8,18 @@ import type { Tx } from '../../../store/store.js'
 import { historyLimit, isOver, isRemovable, planHistory } from './plan.js'
 
 /**
- * How long to collect slots before their history is cut. The wait ends early if more than `maxBatch` pile up. A removed
- * task goes at once, because `skep down` waits for its container.
+ * How long the reaper collects slots before it trims their task history. The wait ends early if more than `maxBatch`
+ * slots pile up. A task that is marked for removal does not wait, because `skep down` waits for its container to be
+ * deleted.
  */
 const batchDelayMs = 250
 const maxBatch = 1000
 const keysPerTransaction = 50
 const tasksPerSlice = 1000
 
-/** Deletes tasks that are no longer needed. */
+/** The control loop that deletes ended tasks: those marked for removal, and those beyond the task history limit. */
 export const createTaskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
-  /** Ready when the collected slots and tasks are due. */
+  /** Works as a timer: its only key becomes ready when the collected slots and tasks are due for processing. */
   const batch = newQueue()
   /** The tasks and slots whose transaction has failed. */
   const failed = newQueue()
@@ -45,7 +46,10 @@ export const createTaskReaper: LoopFactory = ({ store, newQueue, readEach }) => 
     if (mayHaveHistory) collect(dirtySlots, key)
   }
 
-  /** Collects the tasks that were kept only for their anonymous volumes. No change of such a task would report it. */
+  /**
+   * Collects a removed service's tasks that were kept only because of their anonymous volumes. These tasks do not
+   * change when the service is removed, so `noteTask` would not see them.
+   */
   function noteRemovedService(id: string): void {
     for (const task of store.view.tasks.by('service', id)) if (isRemovable(task)) collect(removable, task.id)
   }

@@ -1,3 +1,4 @@
+// Scales a replicated service: decides which slots (numbered replicas) to add, and which to remove.
 import { groupBy } from '../../../env/group-by.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { listSpecMounts } from '../../../model/volumes/local-volumes.js'
@@ -76,8 +77,9 @@ export function planReplicated(
 }
 
 /**
- * Divides the existing slots into those that stay, the extra ones, and those that no task fills. Its cost does not
- * depend on the number of replicas, so a request may call it before its quota is checked.
+ * Divides the existing slots into those that stay (`slots`), those that scaling down removes (`extra`), and those that
+ * no task occupies (`dead`). The cost does not depend on the desired number of replicas, so an API request may call
+ * this before its quota is checked.
  */
 export function divideSlots(
   service: Service,

@@ -1,3 +1,4 @@
+// Builds the `DeploymentCause` that tells the user why a deployment or an update has failed, from the task that failed.
 import type { DeploymentCause } from '../../../model/stacks/deployment.js'
 import { getHostname, type Service, type Task } from '../../../model/objects.js'
 import { registryFailure } from '../../../model/images/registry-failure.js'
@@ -11,14 +12,15 @@ import { mustComplete } from '../../policy/completion.js'
 const hasStarted = ({ status }: Task) => !neverStarted(taskStateName(status.state), status.failure)
 
 /**
- * Describes an ended or unhealthy task as the cause of a failure. For any other task, the caller must replace `kind`
- * and `text`.
+ * Describes an ended or unhealthy task as the cause of a failure. For any other task, such as one that is stuck, the
+ * caller must overwrite `kind` and `text` in the result.
  */
 export function findTaskCause(view: View, service: Service, task: Task): DeploymentCause {
   const node = view.nodes.get(task.nodeId)
   const { container, failure } = task.status
   const hasRun = container !== undefined && hasStarted(task)
-  // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
+  // The log of a container that was lost, as in a power cut, may be corrupt. Docker 20.10 crashes when it reads a
+  // corrupt log of the `local` driver.
   const hasReadableLog = hasRun && failure !== 'lost'
   return {
     kind: classifyCause(view, service, task),
@@ -27,7 +29,7 @@ export function findTaskCause(view: View, service: Service, task: Task): Deploym
     taskId: task.id,
     ...(node && { nodeId: node.id, hostname: getHostname(node) }),
     ...(hasRun && endedByItself(task) && { exitCode: container.exitCode }),
-    // An empty list keeps `withLastLines` from asking the node.
+    // An empty list stops `withLastLines` from fetching the log from the node.
     ...(!hasReadableLog && { lastLines: [] }),
   }
 }

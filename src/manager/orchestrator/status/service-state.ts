@@ -1,3 +1,5 @@
+// Summarizes a service in one state, such as `converged` or `failing`, and one sentence that gives the reason. The
+// summary is built from the states of the service's replicas (`slot-state.ts`), and any manager can compute it.
 import { memoize } from '../../../env/memoize.js'
 import type { CronStatus } from '../../../model/services/cron.js'
 import { getLocalDigest } from '../../../model/images/local-images.js'
@@ -72,7 +74,10 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
   return state === 'converged' || state === 'complete' || state === 'scheduled' || state === 'stopped'
 }
 
-/** Caches each service's state, until the service or one of the inputs is another object. */
+/**
+ * Returns the cache entry for a service's state. Store objects are immutable, so a change of the service or of any
+ * input gives a new, empty entry.
+ */
 const getCacheEntry = memoize(
   (_service: Service, ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}),
 )
@@ -87,7 +92,8 @@ export function computeServiceState(view: View, service: Service, nowMs: number)
   const facts = collectSlotFacts(view, service, nowMs)
   const image = view.localImages.get(getLocalDigest(service.spec))
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
-  // The store keeps a list of several tasks until one of them changes, but builds a shorter list for each call.
+  // The cache compares by identity. For several tasks, the store returns the same array until one of them changes. For
+  // a single task, it builds a new array each time, so use the task itself as the key.
   const tasksKey = tasks.length > 1 ? tasks : tasks[0]
   const cache = getCacheEntry(service, tasksKey, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
@@ -95,13 +101,16 @@ export function computeServiceState(view: View, service: Service, nowMs: number)
   return cache.state
 }
 
-/** Returns the state that users see: a site with an outage is failing, although its tasks run as they should. */
+/**
+ * Returns the state that users see. A site (a service behind the HTTP proxy) with an outage shows as failing, even if
+ * its tasks run normally.
+ */
 export function getDisplayedState({ outage }: Service, current: ServiceState): ServiceState {
   if (outage === undefined || current.state !== 'converged') return current
   return { ...current, state: 'failing', reason: formatOutage(outage) }
 }
 
-/** Lists show this state if computing a service's state throws. Its problem has the error. */
+/** The state that lists show if computing a service's state throws. The error itself is reported as a problem. */
 export const unknownState: ServiceState = {
   state: 'failing',
   reason: 'it causes an internal error',
@@ -207,7 +216,7 @@ function judgePaused(view: View, service: Service, trouble: string | undefined):
   const { message = '', plainMessage = message, stalledBy } = service.updateStatus ?? {}
   const undone = explainAutoRollback(view, service)
   const text = undone ? `${undone}, but the previous release fails too: ${plainMessage}` : plainMessage
-  // The message of a stalled update names the trouble already.
+  // The message of a stalled update already includes `trouble`, so do not repeat it.
   return { state: 'paused', reason: trouble === stalledBy ? text : withTrouble(text, trouble) }
 }
 
@@ -261,7 +270,10 @@ function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judge
   return { state: 'failing', reason: `run ${lastRun.iteration} did not succeed: ${lastRun.error}` }
 }
 
-/** Ignores the node's other tasks. True if the node has not reported its size. */
+/**
+ * Whether the node's total capacity covers the service's reservations, ignoring other tasks. True if the node has not
+ * reported its capacity.
+ */
 function isLargeEnough({ description }: Node, { spec }: Service): boolean {
   const reserved = spec.TaskTemplate?.Resources?.Reservations
   const { NanoCPUs = Infinity, MemoryBytes = Infinity } = description?.Resources ?? {}

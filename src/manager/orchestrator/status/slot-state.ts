@@ -1,3 +1,5 @@
+// Computes the state of one slot (replica) from its current and earlier tasks, with a reason for users, such as `web.1
+// exited with code 1 on node-2`. `service-state.ts` combines the slots' states into the service's state.
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import { isOutOfService } from '../../../model/nodes/node-absence.js'
 import { getHostname, createdClusterMs, type Service, type Task } from '../../../model/objects.js'
@@ -39,7 +41,10 @@ export interface SlotState {
   readonly reason: string
   /** The task whose end `reason` describes. */
   readonly ended?: Task
-  /** Set if the slot's task runs on because its successor is not ready: says what the successor waits for, or how it failed. */
+  /**
+   * Set if the slot's old task keeps running because its replacement is not ready. Says what the replacement waits for,
+   * or how it failed.
+   */
   readonly blockedReason?: string
   /** True if the slot's task must still be replaced by one with the current spec. */
   readonly isOutdated: boolean
@@ -48,7 +53,7 @@ export interface SlotState {
 export interface SlotFacts {
   readonly service: Service
   readonly nodeOf: NodeOf
-  /** See `hasDoneItsWork`. */
+  /** Whether a task has exited with 0 and was meant to end. See `hasDoneItsWork`. */
   readonly isDone: (task: Task) => boolean
   /** The current cluster time. */
   readonly nowMs: number
@@ -116,7 +121,10 @@ function isResting(tasks: readonly Task[], task: Task): boolean {
   return isIdle && followsCompletedRun(tasks, task)
 }
 
-/** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */
+/**
+ * How much longer than its failed predecessor a task must run to count as recovered. The same fault does not always
+ * strike after exactly the same time.
+ */
 const recoveryMarginMs = 5000
 
 /** Whether a running task has stayed up long enough to end a crash loop. */
@@ -144,13 +152,14 @@ function findBlockedReason(
   facts: SlotContext,
 ): SlotState['blockedReason'] {
   if (!mustBeReplaced(old, facts)) return undefined
-  // `old` can be newer than its failed successors, because the slot may have restarted the good release since.
+  // Consider all tasks since the update began. The failed replacements can be older than `old`, because the slot may
+  // have restarted with the earlier spec after they failed.
   const sinceMs = getFallbackRelease(facts.service)?.untilMs ?? createdClusterMs(old)
   const successors = tasks.filter(
     (task) => createdClusterMs(task) >= sinceMs && task.specVersion === facts.service.specVersion,
   )
   const waiting = successors.find(isActiveTask)
-  // A present error says more than an earlier failure, which says more than "is preparing".
+  // Prefer the most informative reason: a current error, then an earlier failure, then a plain "is preparing".
   if (waiting?.status.err) return explainWaiting(waiting, facts)
   const failed = findNewestTask(successors.filter(hasFailed))
   if (failed !== undefined) return endText(failed, facts)

@@ -1,4 +1,6 @@
-// Finds how far a service's release has come: whether its replicas have started, serve, or have passed the monitor period.
+// Finds how far a service has come with its newest spec (release). Each replica passes through the stages `pending`,
+// `started` (its container runs), `serving` (it is ready for requests) and `watched` (it has passed the update's
+// monitor period), unless it has `failed`. Deployments and `depends_on` wait for these stages.
 import { replicaStages, type ReplicaStage, type Stage } from '../../../model/stacks/deployment.js'
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { Service, Task } from '../../../model/objects.js'
@@ -75,16 +77,16 @@ function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): Re
 
   const hasOnlyOldRelease = slot.isOutdated && task?.specVersion !== service.specVersion
   if (hasOnlyOldRelease) return isLeftBehind(service, tasks) ? 'failed' : 'pending'
-  // Its task has exited with 0, as it was meant to.
+  // The slot's task has exited with 0, as it was meant to.
   if (slot.state === 'done' || slot.state === 'resting') return 'watched'
-  // Its task has ended. It gets another one only if a deployment has asked for that.
+  // The slot's task has ended. The slot gets another task only if a deployment has asked for a retry.
   if (task === undefined) return slot.state === 'waiting' ? 'pending' : 'failed'
   if (task.requested?.retry || mustBeReplaced(task, facts)) return 'pending'
 
   const isProven = hasProvenItself(task, tasks, facts)
   if (!isProven && countFailures(task) >= maxFailures) return 'failed'
   if (!hasStarted(task, facts)) return 'pending'
-  // The old task still holds the slot, or this one has yet to complete or to accept connections.
+  // The old task still holds the slot, or the new task has yet to complete or to accept connections.
   if (slot.isOutdated || mustComplete(view, service) || !isReachable(task, facts)) return 'started'
   if (isProven) return 'watched'
   return slot.state === 'running' ? 'serving' : 'started'
@@ -100,8 +102,8 @@ function hasProvenItself(task: Task, tasks: readonly Task[], facts: SlotFacts): 
 }
 
 /**
- * Whether a running task has passed its monitor period. A deployed task has a stored verdict. Any other task passes by
- * running for that long, as in Docker.
+ * Whether a running task has passed its monitor period. For a task from `skep deploy`, that is stored in
+ * `Task.verdict`. Any other task passes by running for that long, as in Docker.
  * @param nowMs cluster time.
  */
 export function isHealthy(service: Service, task: Task, nowMs: number): boolean {
@@ -110,8 +112,9 @@ export function isHealthy(service: Service, task: Task, nowMs: number): boolean 
 }
 
 /**
- * Returns how much longer an update must monitor a task whose health check has passed early. Docker runs the first
- * check later. A crash before then fails Docker's update, so it must fail this one too.
+ * Returns how much longer an update must monitor a task whose health check passed early. Skep runs the first health
+ * check sooner than Docker does. A crash before Docker's first check would fail the update in Docker, so it must fail
+ * the update in Skep too.
  */
 export function extraWatchMs(service: Service, task: Task): number {
   if (isMonitored(task) || !isUpdating(service) || isRollback(service)) return 0
@@ -136,8 +139,8 @@ export function hasGivenUp(view: View, service: Service, nowMs: number): boolean
 }
 
 /**
- * Whether the update has completed without this slot: its new task failed, the update's settings tolerated that, and it
- * runs the old release again. Nothing retries such a slot (see `deployments/verdict.test.ts`).
+ * Whether the update has completed without this slot: the slot's new task failed, the update's settings tolerated that
+ * failure, and the slot runs the old release again. Nothing retries such a slot (see `deployments/verdict.test.ts`).
  */
 export function isLeftBehind(service: Service, tasks: readonly Task[]): boolean {
   if (service.updateStatus === undefined || isMidUpdate(service) || isRollback(service)) return false
@@ -154,7 +157,7 @@ export function hasStarted(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): b
   return state === TaskState.Starting && container?.startedAtMs !== undefined
 }
 
-/** Whether a task runs, and accepts connections if anybody expects it to. */
+/** Whether a task runs and, if it is expected to listen, accepts connections. */
 function isReachable(task: Task, { nodeOf }: SlotFacts): boolean {
   // A container that has exited at once is first reported as running, but without a process.
   if (!isRunning(task) || task.status.container?.pid === 0) return false

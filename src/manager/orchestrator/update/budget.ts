@@ -1,3 +1,6 @@
+// Limits how many slots (replicas) of a service may be down during an update, like a Kubernetes disruption budget. The
+// limit is the update's parallelism. It is checked just before a serving task stops, because other replicas may have
+// failed while the new task was pulling its image.
 import type { Service, Task } from '../../../model/objects.js'
 import {
   endedByItself,
@@ -16,8 +19,9 @@ import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 
 /**
- * Whether an update may stop one more serving task: fewer slots than its parallelism are down, whatever the reason.
- * @param isSkipped whether the update has stopped waiting for the slot with this key, after its deadline.
+ * Whether an update may stop one more serving task. It may if fewer slots than its parallelism are down, for any
+ * reason.
+ * @param isSkipped whether the update has given up waiting for the slot with this key, after `skep.update.deadline`.
  */
 export function mayStopAnother(view: View, service: Service, isSkipped: (key: string) => boolean): boolean {
   const { parallelism } = updateRules(service)
@@ -43,7 +47,10 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
   return last !== undefined && !endedByItself(last)
 }
 
-/** Whether a slot was added together with the newest release, and still has its first task. It has replaced nothing. */
+/**
+ * Whether the write that changed the spec also added this slot by scaling up, and the slot still has its first task.
+ * Such a slot has replaced no running task, so it does not count as down.
+ */
 export function isAdded({ good, specVersion }: Service, tasks: readonly Task[]): boolean {
   const { Replicas = Infinity } = good?.spec.Mode?.Replicated ?? {}
   const isFirst = (task: Task) =>
@@ -52,8 +59,8 @@ export function isAdded({ good, specVersion }: Service, tasks: readonly Task[]):
 }
 
 /**
- * Whether a slot waits for a node or for its data. That can last for days, so an update goes on without it. A wait for
- * an address does not count, because the next slot would compete for it.
+ * Whether a slot waits for a node or for its data. That can last for days, so an update continues without the slot. A
+ * slot that waits for an IP address does not count, because the next slot would compete for the same addresses.
  */
 export function isUnplaceable(tasks: readonly Task[]): boolean {
   const live = tasks.filter(isLive)

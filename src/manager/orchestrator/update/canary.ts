@@ -1,4 +1,5 @@
-// With `skep.update.errors`, an update stops after its first new task until the proxies' counts give a verdict.
+// With the label `skep.update.errors`, an update holds after its first new task, the canary. The HTTP proxies count the
+// canary's errors and those of the old tasks, and the comparison gives the verdict that this file applies.
 import type { Service, Task } from '../../../model/objects.js'
 import { servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'

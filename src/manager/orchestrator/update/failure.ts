@@ -1,3 +1,5 @@
+// Handles a failing update: counts its failed slots (replicas), and then rolls the service back or pauses the update. A
+// release is one version of the service's spec.
 import type { DeploymentCause } from '../../../model/stacks/deployment.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
@@ -19,10 +21,13 @@ import { rollForwardAfterFailure } from './roll-forward.js'
 import { findObstacleToSpec, findProtectionObstacle, withCommonAccessRules } from './rollback-spec.js'
 import { findTaskCause } from '../status/cause.js'
 
-/** Whether a failure of the service's tasks still counts against its release. */
+/**
+ * Whether the service's newest release is still on trial, so that a task's failure counts as a failure of the update.
+ */
 export function isOnTrial(view: View, service: Service): boolean {
   if (isUpdating(service) || service.updateStatus?.isUnconfirmed) return true
-  // A deployment can still take back a release whose update has completed, was not needed, or was halted.
+  // A deployment can still roll a service back even if the service's own update has completed, was not needed, or was
+  // paused because another service failed.
   const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
   if (deployment.attempt.state !== 'running' && !isPaused(service)) return false
@@ -58,7 +63,7 @@ export function countFailedSlot(tx: Tx, service: Service, task: Task): void {
 interface FailureTexts extends Pick<UpdateStatus, 'rollbackReason' | 'stalledBy'> {
   /** The end of the status message, such as `due to failure of task x`. */
   readonly reason: string
-  /** Replaces `reason` in Skep's own status. */
+  /** A simpler wording of `reason` for Skep's own status. Docker's API shows `reason`. */
   readonly plainReason?: string
 }
 
@@ -114,7 +119,7 @@ function pause(
   { reason, plainReason, stalledBy }: FailureTexts,
   { state, cause, noun = 'update', ending = '' }: Pause,
 ): Patch<Service> {
-  // An update that had completed is open again.
+  // If the update had already completed, it no longer counts as completed.
   const {
     completedAtMs: _completedAtMs,
     isUnconfirmed: _isUnconfirmed,
@@ -126,8 +131,8 @@ function pause(
 }
 
 /**
- * Whether a failed update returns to the previous spec. Without a `failure_action`, it does if it belongs to a
- * deployment, and the service has worked before. Updates by Docker's clients pause, as in Docker.
+ * Whether a failed update rolls back to the previous spec. Without a `failure_action`, an update rolls back only if it
+ * is part of a deployment and the service has worked before. Updates by Docker's clients pause, as in Docker.
  */
 function rollsBack(view: View, service: Service): boolean {
   if (updateRules(service).failureAction === 'rollback') return true
@@ -156,11 +161,11 @@ function rollback(
   why: Pick<UpdateStatus, 'message' | 'rollbackReason' | 'cause'>,
 ): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
-  // A spec that keeps later edits or access rules needs a new version. This one cannot collide with the next update's,
-  // which is a later log index.
+  // If `spec` differs from `previousSpec`, because it keeps later edits or access rules, it needs a new version. Adding
+  // 1 is safe: the next update's version is a later Raft log index, so the two cannot collide.
   let specVersion = service.specVersion + 1
   if (spec === service.previousSpec) specVersion = service.previousSpecVersion ?? service.specVersion
-  // The failed update has started a stopped service.
+  // If the failed update started a stopped service, stop the service again.
   const stopsAgain = service.wasStopped && !isSwitchedOff({ spec })
   return {
     spec,
@@ -170,7 +175,7 @@ function rollback(
     wasStopped: undefined,
     previousSpec: undefined,
     previousSpecVersion: undefined,
-    // The failed release needs its login if it comes back.
+    // Keep the failed release's registry credentials, in case `roll-forward.ts` restores that release.
     previousRegistryAuth: service.registryAuth,
     updateStatus: {
       state: 'rollback_started',

@@ -1,3 +1,6 @@
+// A release is one version of a service's spec. During an update, slots (replicas) that are not updated yet restart
+// with their old release, so the service must store it. This file decides which releases to store: `Service.good` is
+// the last one that has worked, and `Service.slotReleases` holds any others that slots still run.
 import { groupBy } from '../../../env/group-by.js'
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { GoodRelease, Release, Service, Task } from '../../../model/objects.js'
@@ -33,10 +36,11 @@ import { listSlots } from '../status/service-state.js'
 import { isHealthy } from '../status/stage.js'
 
 /**
- * Returns the last release of a service that has worked. A write that replaces the spec stores it as `Service.good`, so
- * that old slots can restart with it, and a rollback can return to it.
+ * Returns the last release of a service that has worked. A write that replaces the spec stores the result as
+ * `Service.good`, so that old slots can restart with that release, and a rollback can return to it.
  * @param nowMs cluster time.
- * @param isSuperseded whether a newer release follows. An update without failures then needs no full monitor period.
+ * @param isSuperseded whether the caller is storing a newer release. A running update without failures then counts as
+ *   having worked once its tasks serve, without the full monitor period.
  */
 export function findLastGoodRelease(
   view: View,
@@ -63,14 +67,15 @@ export function findLastGoodRelease(
 function hasReleaseWorked(view: View, service: Service, nowMs: number, isSuperseded: boolean): boolean {
   const skipsMonitor = isSuperseded && isUpdating(service) && !hasFailures(service)
   if (isUnfinished(view, service, nowMs, skipsMonitor)) {
-    // Only a rollback to the good release has worked before its update ends.
+    // The update is unfinished, so the spec is known to work only if the update is a rollback to the good release.
     return service.good?.specVersion === service.specVersion
   }
   return view.tasks.by('service', service.id).some((task) => showsSuccess(view, service, task, nowMs))
 }
 
 /**
- * Stores which release has run on the service's data, because the reaper may soon delete the only task that shows it.
+ * Stores the newest release that has run on the service's data (`versionOnData`), because the task reaper may soon
+ * delete the only task that shows this.
  * @param tasks all tasks of one slot.
  */
 export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Task[]): Service {
@@ -83,8 +88,8 @@ export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Tas
 }
 
 /**
- * Returns the newest unproven release that may have run on the service's data. It may have upgraded that data, so that
- * the good release can no longer read it.
+ * Returns the newest release, among those after the good one, that may have run on the service's data. That release may
+ * have upgraded the data, so that the good release can no longer read it.
  */
 function findNewestOnData(service: Service, tasks: readonly Task[]): Release | undefined {
   const versions = new Set([service.good?.versionOnData])
@@ -115,7 +120,8 @@ export function findSlotReleases(
 ): Service['slotReleases'] {
   if (isJob(service.spec) || good?.specVersion === service.specVersion) return undefined
   const tasks = view.tasks.by('service', service.id)
-  // A stopped release must not start by itself, and one that has never had a node may have unmet dependencies.
+  // Without a good release, keep none if the service is stopped, because its old release must not start again by
+  // itself. Also keep none if no task ever had a node, because that release's dependencies may still be unmet.
   if (good === undefined && (runsNoTasks(service) || !tasks.some(isAssigned))) return undefined
 
   const neededVersions = new Set([good?.versionOnData])
@@ -127,7 +133,7 @@ export function findSlotReleases(
     if (isActiveTask(current)) neededVersions.add(current.specVersion)
     if (current.status.state < TaskState.Running) neededVersions.add(current.rollout?.returnsTo)
   }
-  // The service stores these two in other fields.
+  // The service stores the good release in `good`, and the new one in `spec`.
   neededVersions.delete(good?.specVersion)
   neededVersions.delete(nextVersion)
 
@@ -186,7 +192,7 @@ function showsSuccess(view: View, service: Service, task: Task, nowMs: number): 
   const { status } = task
   // The history may hold tasks of earlier releases.
   if (!sameButPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
-  // Some restart of this slot followed a task that did not fail quickly.
+  // At least one earlier task of this slot did not fail quickly.
   const { attempts = 0, quickFailures = 0 } = task.restart ?? {}
   if (attempts > quickFailures) return true
   if (hasDoneItsWork(view, service, task)) return true

@@ -1,4 +1,5 @@
-// An automatic rollback undoes a release, but not the edits that a user has made to the service since. Pure.
+// An automatic rollback undoes a failed update, but must keep the edits that a user has made to the service since that
+// update began. This file repeats such edits on the previous spec, much like a Git rebase. It writes nothing.
 import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../../env/own.js'
 import { formatPublishedPort } from '../../../model/networks/host-ports.js'
@@ -115,7 +116,11 @@ function applyEdit(edit: Edit<Spec>): Spec {
     : { ...result, Name: target.Name }
 }
 
-/** Removes the items that the edit has removed. Replaces those that it has replaced, unless the release had changed them. */
+/**
+ * Repeats an edit on a list, such as the environment variables. An item that the edit removed is removed from `target`.
+ * An item that the edit changed is changed in `target` too, unless the failed release had also changed it. Added items
+ * are not copied.
+ */
 function editItems<Item>(
   { target, before, after }: Edit<readonly Item[]>,
   identify: (item: Item) => unknown,
@@ -140,7 +145,7 @@ const privilegeFields = [
   'Privileges',
 ] as const
 
-/** Returns the container's privileges that the edit has changed, unless the release had changed them. */
+/** Returns the privilege settings after the edit, leaving out those that the failed release had changed. */
 function editPrivileges({ target, before, after }: Edit<Spec>): ContainerSpec {
   const read = (spec: Spec, field: keyof ContainerSpec) => spec.TaskTemplate?.ContainerSpec?.[field]
   const fields = privilegeFields.filter((field) =>
@@ -158,7 +163,7 @@ function editConstraints({ target, before, after }: Edit<Spec>): string[] {
 
 const isSiteLabel = (name: string) => name.startsWith('skep.http')
 
-/** Applies changed labels, but none that could let more clients reach the previous release. */
+/** Repeats an edit on the labels, except for changes that could let more clients reach the previous release. */
 function editLabels(edit: Edit<Spec>): Labels {
   const target = edit.target.Labels ?? {}
   const before = edit.before.Labels ?? {}
@@ -171,12 +176,13 @@ function editLabels(edit: Edit<Spec>): Labels {
     if (value === undefined) labels.delete(name)
     else labels.set(name, value)
   }
-  // `withCommonAccessRules` keeps a new password or allow list.
+  // Among the `skep.http` labels, only the removal of routes is repeated here. `withCommonAccessRules` keeps a new
+  // password or allow list.
   const removed = parseRoutes(before).filter((route) => !hasRoute(parseRoutes(after), route))
   if (parseRoutes(target).some((route) => hasRoute(removed, route))) {
     const kept = parseRoutes(target).filter((route) => !hasRoute(removed, route))
     labels.set('skep.http', kept.map(formatRoute).join(','))
-    // Without a route, the service is no longer a site.
+    // Without a route, the HTTP proxy no longer serves the service, so drop all its `skep.http` labels.
     if (kept.length === 0) {
       for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
     }
@@ -184,7 +190,10 @@ function editLabels(edit: Edit<Spec>): Labels {
   return Object.fromEntries(labels)
 }
 
-/** Whether `labels` would publish a port of the spec at a further address. Compares addresses and subnets as text. */
+/**
+ * Whether `labels` would publish one of the spec's ports on an additional address. Compares addresses and subnets as
+ * text.
+ */
 function opensAddress(spec: Spec, labels: Labels): boolean {
   const current = publishAddrsOfPorts(parseNetworkLabels(spec.Labels).publishAddr)
   const next = publishAddrsOfPorts(parseNetworkLabels(labels).publishAddr)

@@ -1,4 +1,6 @@
-// Gives up a deployment's automatic rollback, and brings the new release back. See DESIGN.md.
+// Cancels a deployment's automatic rollback, and restores the new release (version of the spec) with a paused update.
+// That is needed if the new release has changed the service's data, for example by migrating a database, so that the
+// old release no longer works. See ../DESIGN.md.
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Release, Service } from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -14,8 +16,9 @@ import { findObstacleToSpec } from './rollback-spec.js'
 import { findCurrentTask } from '../../policy/current-task.js'
 
 /**
- * Brings the new release back after the old one has failed too. It may have migrated a database, and may yet recover.
- * @returns false if it cannot come back.
+ * Restores the new release after the old one has failed too. The new release may have migrated a database, and may
+ * still recover.
+ * @returns false if the new release cannot be restored.
  */
 export function rollForwardAfterFailure(tx: Tx, service: Service): boolean {
   const undone = findUndoneRelease(tx, service)
@@ -25,9 +28,9 @@ export function rollForwardAfterFailure(tx: Tx, service: Service): boolean {
 }
 
 /**
- * Brings the new release back if its tasks have changed files as they stopped, as Redis does when it saves. Call it
- * before a slot's next task starts.
- * @returns the service afterwards.
+ * Restores the new release if its tasks have changed the service's files while stopping, as Redis does when it saves.
+ * Call it before a slot's next task starts.
+ * @returns the updated service.
  */
 export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
   const undone = findUndoneRelease(tx, service)
@@ -64,8 +67,9 @@ function findUndoneRelease(view: View, service: Service): Release | undefined {
 }
 
 /**
- * Restores the undone release with a paused update. Slots in which the old release serves keep it.
- * @param why follows the cause of the release's failure.
+ * Restores the release that the rollback has undone, and pauses its update. Slots in which the old release is serving
+ * keep the old release.
+ * @param why the explanation for users, which is appended to the cause of the failure.
  */
 function rollForward(
   tx: Tx,

@@ -1,5 +1,6 @@
-// Checks and adjusts the spec that a rollback returns to. It must not make a protected site public, bring a revoked
-// password back, or use a network that was removed. Writes nothing.
+// Checks and adjusts the spec that a rollback returns to. A site is a service behind Skep's HTTP proxy, and its access
+// rules are a password or a list of allowed addresses. A rollback must not make a protected site public, bring a
+// revoked password back, or use a network, secret or config that was removed. Writes nothing.
 import { confinedLabel } from '../../../model/access/access.js'
 import { foreignService } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
@@ -87,7 +88,8 @@ export const describeAccessRules = (spec: ServiceSpec): string =>
     .join(' and ')
 
 /**
- * Returns the ID of a removed network that an earlier spec needs, or `ingress` if it needs that one and there is none.
+ * Returns the ID of a removed network that an earlier spec needs. Returns `ingress` if the spec needs the ingress
+ * network, and the swarm has none.
  */
 export function findRemovedNetwork(view: View, earlier: ServiceSpec): string | undefined {
   if (needsIngress(earlier) && findIngressNetwork(view) === undefined) return 'ingress'
@@ -98,9 +100,9 @@ export const listSiteSpecs = (view: View): readonly ServiceSpec[] =>
   view.services.by('http', 'site').map(({ spec }) => spec)
 
 /**
- * Says why a rollback cannot keep a site's protection.
- * @param earlier empty if the rollback removes the service.
- * @param sites the specs that the other sites have afterwards. This service's own is ignored.
+ * Says why a rollback cannot keep a site's protection. Returns undefined if it can.
+ * @param earlier the spec to return to. Empty if the rollback removes the service.
+ * @param sites the specs of all sites after the rollback. This service's own spec among them is ignored.
  */
 export function findProtectionObstacle(
   view: View,
@@ -164,7 +166,7 @@ function coversRoute(prefix: Route, { host, path }: Route): boolean {
   return matchesHost(prefix.host, host) || matchesHost(host, prefix.host)
 }
 
-/** @throws {SwarmError} FailedPrecondition for a `findProtectionObstacle`. */
+/** @throws {SwarmError} FailedPrecondition if `findProtectionObstacle` finds a reason to refuse the rollback. */
 export function checkKeepsProtection(
   view: View,
   current: ServiceSpec,

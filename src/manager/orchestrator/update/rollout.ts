@@ -1,3 +1,6 @@
+// Paces a rolling update or a drain: decides which slots (replicas) of a service get a new task next, and when the
+// update is complete. `plan-slot.ts` then switches each slot from its old task to the new one. A release is one version
+// of the service's spec, and a task's verdict says whether it has worked (see `verdict.ts`).
 import { fieldGroup } from '../../../model/field-group.js'
 import { createdClusterMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/services/releases.js'
@@ -40,7 +43,7 @@ export interface RolloutStep {
   readonly updateStatus?: UpdateStatus | undefined
   /** True if the rollout is finished. */
   readonly done: boolean
-  /** True if the service no longer needs its last good release. */
+  /** True if the new release has worked, so that the service no longer needs to store earlier ones. */
   readonly hasWorked?: boolean
   /** True if more slots can be updated immediately, in another transaction. */
   readonly more: boolean
@@ -67,7 +70,10 @@ const nothingFound = (): Found => ({
   isReconnecting: false,
 })
 
-/** The order in which slots are updated. An `unproven` slot serves a release that was abandoned halfway. */
+/**
+ * The order in which slots are updated (see `getPriority`). A `leaving` slot is on a drained node. An `unproven` slot
+ * runs the release of an earlier update that never finished. An `unstable` slot has crashed recently.
+ */
 const priorities = ['unplaceable', 'down', 'leaving', 'unproven', 'unstable', 'serving'] as const
 type Priority = (typeof priorities)[number]
 
@@ -78,7 +84,7 @@ const maxUpdates = 80
 
 /** How long a drain may make no progress, for example during a slow pull. */
 const drainStallMs = 60_000
-/** The same limit while a successor's process has started, but is not healthy yet. */
+/** Replaces `drainStallMs` while a new task's process has started, but is not healthy yet. */
 const startStallMs = 300_000
 
 /**
@@ -104,7 +110,10 @@ export class Rollout {
   readonly #touched = new Set<string>()
   /** For each updated slot that is now only waiting out the update delay, the time at which the delay ends. */
   readonly #doneAtMs = new Map<string, number>()
-  /** The first `#doneAtMs` of each slot, so that later restarts do not prolong the update forever. */
+  /**
+   * The first value of `#doneAtMs` for each slot. It is reused, so that later restarts cannot prolong the update
+   * forever.
+   */
   readonly #firstDoneAtMs = new Map<string, number>()
   /** When each slot's new task first failed. After a failure, the rollout moves on to another slot. */
   readonly #failedAtMs = new Map<string, number>()
@@ -206,7 +215,7 @@ export class Rollout {
     return undefined
   }
 
-  /** The unplaceable slots that block the rollout. They do so only until the release has worked in some slot. */
+  /** The unplaceable slots that the rollout waits for. It waits only until the new release has worked in some slot. */
   get #awaited() {
     return this.#hasServed ? [] : [...this.#unplaceable]
   }
@@ -260,7 +269,8 @@ export class Rollout {
   /** Whether the rollout still waits for some slot. */
   #isBusy({ hasCanary, isProven }: RolloutView): boolean {
     if (hasCanary) return true
-    // With a proven release, the update delay only protects the slots that follow. So the last slots skip it.
+    // For a release that has worked before, the update delay only spaces out the slots. So once no slot is queued, the
+    // rollout does not wait for the delay.
     const skipsDelay = isProven && [...this.#queues.values()].every(({ size }) => size === 0)
     const active = this.#active.size - (skipsDelay ? this.#doneAtMs.size : 0)
     return active + this.#leaving.size + this.#awaited.length > 0
@@ -274,7 +284,7 @@ export class Rollout {
     isProven,
   }: RolloutView): Partial<RolloutStep> & Pick<RolloutStep, 'done'> {
     if (this.#isHeldBack) return { done: true }
-    // It has only moved or restarted tasks.
+    // The rollout has only moved or restarted tasks, so there is no update to complete.
     if (!isUpdating(service)) return { done: true, hasWorked: service.updateStatus === undefined }
 
     const hasUndecided = this.#undecided.size > 0
@@ -289,7 +299,8 @@ export class Rollout {
     this.#total = 0
     const { slots = 1, failures = 0 } = service.updateStatus?.rollout ?? {}
     return {
-      // Plan the unplaceable slots again. A waiting task of the old release is replaced once that release is dropped.
+      // Have the unplaceable slots planned again. If such a slot has a waiting task of the old release, that task is
+      // replaced once the service forgets the old release.
       updates: [...this.#unplaceable.values()].map(({ slotId }) => ({ slotId, shutdownTaskIds: [] })),
       done: true,
       // With `continue`, an update completes even if all its slots have failed.
@@ -346,7 +357,8 @@ export class Rollout {
   }
 
   #hasCapacity(priority: Priority, view: RolloutView, limit: number): boolean {
-    // Otherwise, a node's return would start an untried release in all its slots.
+    // Limit the unplaceable slots too. Otherwise, when their node returns, an untested release would start in all of
+    // them at once.
     if (priority === 'unplaceable') return this.#active.size + this.#awaited.length < limit
     if (this.#active.size < limit) return true
 
@@ -364,7 +376,8 @@ export class Rollout {
   #yieldsToDownSlot(key: string, { service, tasksOf }: RolloutView): boolean {
     // This slot serves again. Without an update delay, it is only being monitored.
     if (this.#doneAtMs.has(key)) return updateRules(service).delayMs === 0
-    // Its new task is prepared, and `mayStopAnother` makes it wait for the slot that is down. That would be a deadlock.
+    // This slot's new task is prepared, but `mayStopAnother` makes it wait for the slot that is down. If that slot
+    // waited for this one too, the rollout would deadlock.
     const tasks = tasksOf(key)
     return tasks.some(standsBy) && tasks.some(servesAsDesired)
   }
@@ -380,7 +393,7 @@ export class Rollout {
     this.#touched.add(key)
   }
 
-  /** Sorts the slots that have changed. Returns the time at which the next update delay ends, or Infinity. */
+  /** Classifies the changed slots again. Returns the time at which the next update delay ends, or Infinity. */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
     for (const key of this.#touched)
@@ -399,7 +412,8 @@ export class Rollout {
     // An update that is about to begin has no status yet.
     const mustServe = isPaced || this.#total > 0 || isAhead(service, slot)
     const progress = getSlotProgress(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
-    // A node that returns gets the good release, so its slot needs another turn.
+    // When the slot's node returns, the slot starts with the last good release. Forget its failure, so that the update
+    // tries the slot again.
     if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
 
     const slotPriority = progress.kind === 'dirty' ? getPriority(slot, view) : undefined
@@ -450,7 +464,7 @@ export class Rollout {
     }
   }
 
-  /** Returns the update status to store when an update begins. Undefined if the stored one is right. */
+  /** Returns the update status to store when an update begins, or undefined if the stored status needs no change. */
   #planStatus({ service, wallMs }: RolloutView): UpdateStatus | undefined {
     const status = service.updateStatus
     const rollout = { slots: Math.max(1, this.#total), failures: 0 }

@@ -1,3 +1,6 @@
+// The per-slot half of a rollout (`rollout.ts`): whether a slot (replica) needs a new task, how far its replacement has
+// come, and which task to create. The new task is a "candidate" until `planSlot` lets it take over from the slot's
+// current task.
 import { fieldGroup } from '../../../model/field-group.js'
 import { createdClusterMs, type Predecessor, type Release, type Task } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/services/releases.js'
@@ -49,6 +52,10 @@ export interface SlotUpdate {
   readonly create?: NewTaskOptions
 }
 
+/**
+ * How far a rollout has come with one slot. `dirty`: the slot still needs a new task. `busy`: its new task does not
+ * serve yet. `done`: nothing is left to wait for. `gone`: the slot no longer exists, or is empty.
+ */
 export type SlotProgress =
   | { readonly kind: 'dirty' | 'busy' | 'done' | 'gone' }
   /** The slot's task keeps failing. The rollout does not wait for it, and it does not show that the release works. */
@@ -106,7 +113,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
  */
 function describePredecessor(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
-  // The node trusts the health check of such a task, and does not find out whether it listens.
+  // For such a task, the node relies on the health check alone, so it is unknown whether the task listens.
   const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !receivesTraffic(task)
   if (isPortless(task) || isUnchecked) return undefined
   const { mainPort: port } = task.status
@@ -138,7 +145,7 @@ export function getSlotProgress(
   }
   // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
   const { delayMs = 0, monitorMs = 0 } = isPaced ? updateRules(service) : {}
-  // The failure is counted, so the update moves on after its delay.
+  // The slot's failure has already been counted, so the update moves on after its delay.
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
 
   const filling = listFillingTasks(service, tasks)
@@ -154,7 +161,8 @@ export function getSlotProgress(
 
   const isInCrashLoop = (updated.restart?.quickFailures ?? 0) > 0
   if (isServing(updated)) {
-    // A task in a crash loop serves briefly. Unless the update waits longer, each restart lets it stop a good task.
+    // A task in a crash loop serves briefly after each restart. If that counted as success, each restart would let the
+    // update stop another working task. So wait for the task's verdict, and for the monitor period.
     const needsVerdict = isInCrashLoop && isPaced && !isRollback(service)
     if (needsVerdict && isUndecided(updated)) return { kind: 'busy' }
     const followsCrash = tasks.some(

@@ -1,5 +1,7 @@
-// Decides whether a new task has worked (`healthy`) or not (`failed`). The verdict is stored in the task and never
-// changes. Rollouts and deployments only count the stored verdicts. See "One verdict for each task" in ../DESIGN.md.
+// Decides whether a new task has worked (`healthy`) or not (`failed`). This verdict is stored in the task and never
+// changes. Rollouts and deployments only count the stored verdicts. An update by a Docker client fails a slot (replica)
+// at its first crash, as in Docker, while `skep deploy` allows a few tries. See "One verdict for each task" in
+// ../DESIGN.md.
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -63,7 +65,7 @@ function judgeEndedTask(
   task: Task,
   ranMs: number | undefined,
 ): TaskVerdict | undefined {
-  // Its node is gone, so nobody knows how it ended.
+  // The task's node is gone, so it is unknown how the task ended.
   if (task.status.state === TaskState.Orphaned) return undefined
   if (hasSucceeded(view, service, task, ranMs)) return 'healthy'
 
@@ -136,7 +138,7 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
   // A worker may exit with 0 after each batch, and rely on its restart policy.
   if (mayExit && !mustListen(task) && hasCompletedRun(task, ranMs)) return true
 
-  // The node times the monitor period of a deployed task. The leader times that of any other.
+  // For a task from `skep deploy`, the node measures the monitor period. For any other task, the leader does.
   if (isMonitored(task)) return task.status.isHealthy === true
   if (ranMs === undefined) return false
   return ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
@@ -154,7 +156,7 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
   const dependents = listRelatedServices(view, [service], 'dependents')
 
   for (const other of view.services.by('stack', stack)) {
-    // A dependent may be waiting for this very service.
+    // Skip the service's dependents, because they may be slow to start only because this service is down.
     if (dependents.includes(other)) continue
     if (other.cron !== undefined || isOneOff(other.spec)) continue
 
@@ -174,8 +176,9 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
 }
 
 /**
- * Whether a task may be a slow database: it declares a port that it has not opened, and its node has stopped waiting
- * for that. This applies only to a slot's first task, because a predecessor would show whether the service listens.
+ * Whether a task may be a database that is slow to start: it declares a port but has not opened it, and its node's wait
+ * for the port has timed out. This applies only to a slot's first task, because an earlier task would have shown
+ * whether the service listens.
  * @param nowMs cluster time.
  */
 function mayOpenPort(task: Task, nowMs: number): boolean {
@@ -199,6 +202,6 @@ function isBlocked(task: Task): boolean {
   // No node fits, or the pull fails.
   if (state < TaskState.Starting && err) return true
   if (data?.fault) return true
-  // It is prepared, and may start only once other slots serve.
+  // The task is READY, but the update lets it start only once other slots serve.
   return isCandidate(task) && standsBy(task)
 }

@@ -1,3 +1,5 @@
+// The scheduler's filters that depend on the tasks that are already placed, such as free memory or used ports. They run
+// again for every placement. See `Filter` for the meaning of the fields.
 import { formatBytes, formatCpus } from '../../../model/text/units.js'
 import { genericCount } from '../../policy/generic-resources.js'
 import { computeGenericUse, type NodeInfo } from '../node-info.js'

@@ -1,3 +1,5 @@
+// The scheduler's filters that look at a node's own properties, such as its labels, platform and plugins. See `Filter`
+// for the meaning of the fields.
 import { wireGuardRemedy } from '../../../model/networks/encryption.js'
 import { nodeHasFeature, nodeVersion } from '../../../model/cluster/cluster-version.js'
 import { constrainedValue, matchesConstraint, nodeMatches } from '../../../model/placement/constraint.js'
@@ -25,10 +27,13 @@ export const ready: Filter = {
   },
 }
 
-/** Only the first attempt to place a task with new data uses this filter, so users never see its texts. */
+/**
+ * Avoids the nodes that have unrelated data under the name of one of the task's new volumes. This is only a preference:
+ * if no node passes, the scheduler tries again without this filter, so users never see its texts.
+ */
 export const avoided: Filter = {
   name: 'local data',
-  // The nodes differ from task to task, so caching the result would gain nothing.
+  // The avoided nodes differ from task to task, so caching the result would gain nothing. `load` turns the cache off.
   dependsOn: 'load',
   appliesTo: ({ avoidedNodes }) => avoidedNodes !== undefined,
   passes: ({ node }, { avoidedNodes }) => avoidedNodes?.has(node.id) !== true,
@@ -66,7 +71,10 @@ export const version: Filter = {
       ),
 }
 
-/** Keeps tasks off the simulated nodes of a swarm with real ones. A node can change its engine after it has joined. */
+/**
+ * Keeps tasks off simulated nodes, which run no real containers, if the swarm also has real nodes. Checking at join
+ * time is not enough, because a node can change its engine afterwards.
+ */
 export const simulated: Filter = {
   name: 'simulated',
   dependsOn: 'node',
@@ -77,7 +85,10 @@ export const simulated: Filter = {
   explain: () => [`is simulated, but other nodes are real: to use it, run ${inline(allowSimulatedCommand)}`],
 }
 
-/** Sanitizes a platform name. It comes from a deployer or a worker, who could otherwise inject text into the message. */
+/**
+ * Sanitizes a platform name. The name comes from a restricted user's spec or from a worker, and could otherwise inject
+ * text into the message.
+ */
 const sanitize = (name: string) => (/^[\w.-]*$/.test(name) ? name : '(invalid)')
 
 export const platform: Filter = {

@@ -1,3 +1,5 @@
+// Docker never moves running tasks, so a node that joins or returns stays empty. Skep's rebalancer moves tasks to even
+// out the spread, and this file chooses the moves.
 import { groupBy } from '../../../env/group-by.js'
 import { addTo } from '../../../env/maps.js'
 import { formatCount } from '../../../model/text/units.js'
@@ -80,7 +82,8 @@ export class MovePlanner {
     const takers = all.filter(
       (state) => this.#isSettled(state) && suits(state, requirements) && hasCapacity(state, requirements),
     )
-    // Within a branch of the spread, only the fullest source and the emptiest target can make the best move.
+    // Group the nodes by their spread labels, such as the zone. Within a group, only the fullest source and the
+    // emptiest target can make the best move.
     const byBranch = (states: readonly NodeInfo[]) => [
       ...groupBy(states, (state) => JSON.stringify(view.getPath(state))).values(),
     ]
