@@ -160,7 +160,7 @@ async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[
     return 0
   } catch (error) {
     // The stack has changed, so the error must not lead to exit code 1.
-    console.error(`! ${errorText(error)}. Only its engine has the image: fix the cause, and deploy again`)
+    console.error(`! ${errorText(error)}. The swarm has no safe copy of it: fix the cause, and deploy again`)
     return exitCodes.troubled
   }
 }

@@ -31,6 +31,8 @@ export abstract class ImageSource {
    * @throws {SwarmError} Unavailable if the engine is down; FailedPrecondition if the disk is too full.
    */
   abstract find(reference: string, options: FindOptions): Promise<EngineImage | undefined>
+  /** Returns the digest of an image that this node has stored, by the ID that it has or had in the engine. */
+  abstract findStoredDigest(id: string): string | undefined
   /**
    * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
    * none of the archive's tags.

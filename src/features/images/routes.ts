@@ -28,11 +28,13 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
       const found = await images.find(name, { use: 'plan' })
       // An image that the swarm already knows does not need the long grace period of `stage`.
       const use = view.localImages.get(found?.digest) === undefined ? 'stage' : 'deploy'
-      return images.find(name, { use, onProgress: (bytes) => (storedBytes += bytes) })
+      const image = await images.find(name, { use, onProgress: (bytes) => (storedBytes += bytes) })
+      // A prune may have taken the image from the engine since the leader had it stored.
+      return image?.digest ?? images.findStoredDigest(name)
     }
     await report(
       await reportingEvery(env, progressEveryMs, () => void report(), store()).then(
-        (image) => (image === undefined ? { error: `No such image: ${name}` } : { digest: image.digest }),
+        (digest) => (digest === undefined ? { error: `No such image: ${name}` } : { digest }),
         (error: unknown) => ({ error: errorText(error) }),
       ),
     )

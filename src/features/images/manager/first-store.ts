@@ -2,8 +2,8 @@
 // The leader then has that manager copy the image into its blob store, from which other nodes can fetch it.
 
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { acceptsImageCalls, recordStorageNode } from '../../../manager/policy/local-images.js'
-import { errorText, SwarmError } from '../../../model/errors.js'
+import { acceptsImageCalls, recordStorageNode, setPresence } from '../../../manager/policy/local-images.js'
+import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
 import type { LocalImage } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
 import { imageCalls } from '../calls.js'
@@ -48,7 +48,11 @@ async function storeOnNode(
     })
   } catch (error) {
     if (signal.aborted) return
-    await store.update((tx) => endTransfer(tx, digest, nodeId, errorText(error)))
+    await store.update((tx) => {
+      endTransfer(tx, digest, nodeId, errorText(error))
+      if (error instanceof Error && hasCode(error.cause, 'NotFound'))
+        setPresence(tx, digest, 'cachedOn', nodeId, false)
+    })
     throw new SwarmError('Unavailable', errorText(error), { cause: error })
   }
 }

@@ -3,7 +3,7 @@ import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../../manager/policy/local-images.js'
 import { imageCalls } from '../calls.js'
 import type { ImageContext } from './transfer.js'
-import { hasImages, listAllowedImages, type ImageUse } from './plan.js'
+import { hasImages, listAllowedImages, listBuilders, type ImageUse } from './plan.js'
 
 export const sweepEveryMs = 60_000
 /** The shorter sweep interval for a node with an image that is unused, or whose service may have no running task. */
@@ -86,7 +86,10 @@ export class Sweeper {
       const isStored = mayStore && storedManifests.has(image.manifest ?? '')
       if (isStored !== wasStored) corrections.push({ image, field: 'storedOn', has: isStored })
 
-      if (cachedDigests === undefined) continue
+      // The first store finds its image even without Skep's tag, and records the loss itself.
+      const awaitsStore =
+        digests.has(image.id) && listBuilders(store.view, image).some(({ id }) => id === nodeId)
+      if (cachedDigests === undefined || awaitsStore) continue
       const isCached = cachedDigests.has(image.id)
       if (isCached !== image.cachedOn.includes(nodeId))
         corrections.push({ image, field: 'cachedOn', has: isCached })

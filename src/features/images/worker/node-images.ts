@@ -152,9 +152,13 @@ export class NodeImages extends ImageSource {
     const stored = this.#context.blobs.find(digest)
     if (stored !== undefined) return { manifest: stored.digest }
 
-    const image = await this.find(localImageTag(digest), { use: 'deploy' })
-    if (image?.manifest === undefined) throw new SwarmError('NotFound', 'the engine no longer has the image')
-    return { manifest: image.manifest }
+    // A prune may take Skep's tag even from an image in use.
+    const [id = digest] = [...this.#configDigests].find(([, known]) => known === digest) ?? []
+    for (const reference of [localImageTag(digest), id]) {
+      const image = await this.find(reference, { use: 'deploy' })
+      if (image?.manifest !== undefined) return { manifest: image.manifest }
+    }
+    throw new SwarmError('NotFound', 'the engine no longer has the image')
   }
 
   /**
@@ -194,6 +198,10 @@ export class NodeImages extends ImageSource {
   /** Call this before an image gets Skep's tag. Tasks trust a tagged image, so its layers must survive a power loss. */
   async #flushLayers(): Promise<void> {
     await this.#link.flush()
+  }
+
+  findStoredDigest(id: string): string | undefined {
+    return this.#context.blobs.find(this.#configDigests.get(id) ?? id)?.config.digest
   }
 
   async receive(archive: AsyncIterable<Buffer>, isLimited = false): Promise<string> {
@@ -370,7 +378,7 @@ export class NodeImages extends ImageSource {
     let cached: string[] | undefined
     try {
       cached = await cache.sweep((digest) => wanted.has(digest) || this.#keptUntilMs.has(digest))
-      this.#forgetConfigDigests(cached)
+      this.#forgetConfigDigests(new Set([...cached, ...wanted]))
     } catch (error) {
       // The blob store does not depend on the engine, so report its images even while the engine is down.
       if (!isTransient(error)) throw error
@@ -384,10 +392,10 @@ export class NodeImages extends ImageSource {
     return cached === undefined ? { stored } : { stored, cached }
   }
 
-  /** Forgets the config digests of the images that are neither in `cached` nor in their grace period. */
-  #forgetConfigDigests(cached: readonly string[]): void {
+  /** Forgets the config digests of the images that are neither in `needed` nor in their grace period. */
+  #forgetConfigDigests(needed: ReadonlySet<string>): void {
     for (const [id, digest] of this.#configDigests) {
-      if (!cached.includes(digest) && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
+      if (!needed.has(digest) && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
     }
   }
 

@@ -4,6 +4,8 @@ import { test, type TestContext } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
 import { imagesOnManager } from '../../../../src/features/images/manager/index.js'
 import { missingImage } from '../../../../src/features/images/manager/problems.js'
+import { sweepEveryMs } from '../../../../src/features/images/manager/sweeper.js'
+import { registerImageRoutes } from '../../../../src/features/images/routes.js'
 import { SimulatedLink } from '../../../../src/features/images/worker/simulated-link.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { NodeImages } from '../../../../src/features/images/worker/node-images.js'
@@ -28,6 +30,7 @@ import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { calleeServing } from '../../../lib/fakes/calls.js'
+import { userApp } from '../../routes/user-app.js'
 
 const local = { 'skep.image': 'local' }
 const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSpec => ({
@@ -235,6 +238,45 @@ test('a first store that fails is a problem, until a retry succeeds', async (t) 
   fullDisk.mock.restore()
   await heldBy(digest(), 'ab')
   assert.deepEqual(findProblems(), [])
+})
+
+test('a first store is retried after a prune of the tag, but not after the loss of the image', async (t) => {
+  for (const isLost of [false, true]) {
+    const { store, nodes, build, deploy, digest, until, pass, heldBy } = await setUp(t)
+    const find = nodes.a.images.find.bind(nodes.a.images)
+    const fullDisk = t.mock.method(nodes.a.images, 'find', (...args: Parameters<typeof find>) =>
+      args[1].use === 'deploy'
+        ? Promise.reject(new SwarmError('FailedPrecondition', 'no space'))
+        : find(...args),
+    )
+    const id = await build('first')
+    await deploy()
+    const image = nodes.a.stored.find(id) ?? assert.fail()
+    nodes.a.stored.remove(image, isLost ? id : localImageTag(digest()))
+    await pass(2 * sweepEveryMs)
+    fullDisk.mock.restore()
+    if (isLost) await until('the loss', () => store.view.localImages.get(digest())?.cachedOn.length === 0)
+    else await heldBy(digest(), 'ab')
+  }
+})
+
+test('a stored image counts as stored after a prune has taken it from the engine', async (t) => {
+  const { store, nodes, build, deploy, digest, pass, heldBy } = await setUp(t)
+  const workerParts = [{ calls: () => [], shared: nodes.a.images }]
+  const { app } = await userApp(t, 'admin', { routes: [registerImageRoutes], workerParts })
+  const storeImage = async (id: string): Promise<unknown> =>
+    (await app.inject({ method: 'POST', url: `/skep/v1/images/store?image=${id}` })).json()
+  const id = await build('first')
+  await deploy()
+  await heldBy(digest(), 'ab')
+  nodes.a.stored.forget(id)
+  await pass(2 * sweepEveryMs)
+  assert.deepEqual(store.view.localImages.get(digest())?.cachedOn, [])
+  assert.deepEqual(await storeImage(id), { storedBytes: 0, digest: digest() })
+
+  const other = await build('second')
+  nodes.a.stored.forget(other)
+  assert.deepEqual(await storeImage(other), { storedBytes: 0, error: `No such image: ${other}` })
 })
 
 test('deployments that store one image at the same time share a push', async (t) => {
