@@ -68,7 +68,7 @@ const pollMs = 20
  * Behaviour: moby daemon/cluster.
  */
 export class Node {
-  /** Lets a feature work on this host even while the node is in no swarm. */
+  /** The parts of this host that features, such as backups, can use even while the node is in no swarm. */
   readonly partHost: PartHost
   readonly #env: IoEnv
   readonly #options: NodeOptions
@@ -111,12 +111,12 @@ export class Node {
     return this.#roles?.attachments
   }
 
-  /** Empty unless the node is in a swarm. */
+  /** The worker-side components of the features, such as backups and HTTPS. Empty unless the node is in a swarm. */
   get workerParts(): readonly WorkerPart[] {
     return this.#roles?.worker.parts ?? []
   }
 
-  /** Whether this member of a swarm can carry overlay networks, as its managers know it. */
+  /** The state of this node's overlay networking, as its agent reports it to the managers. */
   get dataPath(): DataPathDescription | undefined {
     return this.#roles?.worker.agent.dataPath
   }
@@ -172,19 +172,22 @@ export class Node {
     return (await this.#roles?.manager.resumeForRemoval()) === true
   }
 
-  /** See `ManagerRole.finishRemoval`. */
+  /** Call this after a service was removed. On a full disk, it waits until the service's containers are gone. */
   async finishRemoval(): Promise<void> {
     await this.#roles?.manager.finishRemoval()
   }
 
-  /** @throws {SwarmError} Unavailable if this node is not a manager. */
+  /**
+   * Returns a client for this manager's RPCs to a node. @throws {SwarmError} Unavailable if this node is not a manager.
+   */
   getCallee(nodeId: string): Callee {
     return this.#server().getCallee(nodeId)
   }
 
   /**
-   * Waits briefly for a node that has just started to go from `pending` to `active`. Scripts never see `pending` while
-   * dockerd starts, because its API is not up yet, so they would conclude that the node is no longer in a swarm.
+   * Waits briefly for a node that has just started to go from `pending` to `active`. With dockerd, scripts never see
+   * `pending` after a restart, because its API is not up yet. So they would take it to mean that the node is in no
+   * swarm.
    */
   async settled(): Promise<void> {
     const maySettle = () => this.status().error === '' && this.#env.monotonicMs() < this.#settleByMs
@@ -277,7 +280,7 @@ export class Node {
   async unlock(key: string): Promise<void> {
     await this.#changes.run(async () => {
       if (this.#state !== 'locked') {
-        // On a worker, this throws the error that says so.
+        // Called only for its error: on a node that runs no manager, it throws Docker's message for that case.
         this.#server()
         throw new SwarmError('AlreadyExists', 'swarm is not locked')
       }
@@ -353,7 +356,8 @@ export class Node {
         const { advertiseFrom, ...addresses } = this.#resolve(
           chooseRestoredAddresses(state, request, this.#env.network.interfaces()),
         )
-        // Unless the user names an address, the node goes on following the interface that it has followed before.
+        // Unless the user names an address, keep the saved `advertiseFrom`, so that the node keeps following that
+        // interface.
         const source = request.advertiseAddr !== '' && advertiseFrom !== undefined && { advertiseFrom }
         await directory.writeState({ ...state, ...addresses, ...source })
         await directory.complete()

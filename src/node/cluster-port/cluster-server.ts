@@ -61,7 +61,10 @@ export interface ClusterRoutes {
   /** WebSocket routes by path, such as `/session`. */
   readonly sockets: ReadonlyMap<string, SocketRoute>
   readonly calls: readonly Handler[]
-  /** Takes over a connection that a node has opened for this manager's calls. Returns false if nobody awaits it. */
+  /**
+   * Takes over a tunnel: a connection that a node has opened at this manager's request, so that the manager can call
+   * the node. Returns false if no call awaits that tunnel.
+   */
   readonly acceptTunnel?: (socket: Duplex, tunnelId: string, identity: NodeIdentity) => boolean
   /**
    * Returns a node's current role, which may differ from the role in its certificate, or undefined for a removed node.
@@ -94,8 +97,11 @@ const demotedGraceMs = 5000
 const closeGraceMs = 1000
 
 /**
- * Serves the port for all cluster traffic, over TLS with certificates from the cluster's CA. WebSockets and
- * tunnels need a certificate with the right role. Some calls are open to anyone, because a joining node has no certificate yet.
+ * Serves the cluster port (2377 by default), over TLS with certificates from the cluster's CA. It accepts WebSockets
+ * for agent sessions and Raft, RPCs ("calls") from nodes, and "tunnels", which nodes open so that a manager can call
+ * them.
+ * WebSockets and tunnels need a certificate with the right role. Some calls are open to anyone, because a joining node
+ * has no certificate yet.
  */
 export class ClusterServer {
   readonly #env: IoEnv

@@ -1,3 +1,5 @@
+// The client side of the cluster port: opens TLS connections for RPCs ("calls") between nodes.
+
 import { once } from 'node:events'
 import { isIP } from 'node:net'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
@@ -9,9 +11,9 @@ import type { CallPeer } from '../../wire/rpc/index.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 import { keepAliveMs } from './open-socket.js'
 
-/** The path of a connection for calls to the node that listens. */
+/** The URL path of a connection on which the connecting node calls the listening node. */
 export const callPath = '/call'
-/** The path of a connection for calls in the other direction. The tunnel's ID follows it as the query. */
+/** The URL path of a tunnel, on which the listening manager calls the connecting node. The query is the tunnel's ID. */
 export const tunnelPath = '/tunnel'
 
 export interface ConnectOptions {
@@ -22,7 +24,8 @@ export interface ConnectOptions {
 
 /**
  * Opens a connection for calls on another node's cluster port. The port also serves WebSockets, so the connection
- * starts with an HTTP upgrade. That gets no HTTP response: a caller never parses HTTP from another node.
+ * starts with an HTTP upgrade request. On success, the server sends no HTTP response, so that a caller never has to
+ * parse HTTP from another node.
  * @throws {Error} if the connection fails; the reason of `signal` if it aborts first.
  */
 export async function connectForCalls(
@@ -33,7 +36,7 @@ export async function connectForCalls(
   signal: AbortSignal,
 ): Promise<TLSSocket> {
   const socket = env.network.connect({ ...tls, ...address }) as TLSSocket
-  // The channel that takes over the socket reports errors. Until then, `once` does.
+  // Keep an error from crashing the process. `once` below reports errors during the handshake, and the RPC layer later.
   socket.on('error', () => undefined)
   try {
     await once(socket, 'secureConnect', { signal })
@@ -48,7 +51,9 @@ export async function connectForCalls(
   return socket
 }
 
-/** Returns the manager at an address as the peer of calls. Its errors reach the caller unchanged. */
+/**
+ * Describes the manager at `address` to a `CallClient`: how to connect to it, and how to report a failed connection.
+ */
 export function managerPeer(env: IoEnv, address: HostPort, options: ConnectOptions): CallPeer {
   return {
     id: formatHostPort(address),

@@ -13,6 +13,7 @@ const perMessage = 0.5
  * message's content to its Raft log.
  */
 const perByte = 50 / megabyte
+/** Rate-limit charge per unit of `jsonWeight`, which estimates the work of parsing a JSON text. */
 const perJsonWeight = 0.002
 
 /** Rate-limit charge per call, in ms of the leader's time. A call may sign a certificate and cause several writes. */
@@ -53,7 +54,9 @@ export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean)
   return perLogFrame + headerCost + (wantsLogs ? bytes / logDiscount : bytes)
 }
 
-/** Size limit for a Raft frame from a witness, which only sends replies of a few bytes each. */
+/**
+ * Size limit for a Raft frame from a witness (a member that only votes), which sends only replies of a few bytes each.
+ */
 export const maxWitnessFrameBytes = 16 * 1024
 
 /**

@@ -21,7 +21,10 @@ export function refusePings(socket: WebSocket): void {
   for (const event of ['ping', 'pong']) socket.once(event, () => socket.terminate())
 }
 
-/** Rate-limits one node's use of a manager's time, so that a flood from it does not delay other nodes. */
+/**
+ * Rate-limits one node's use of a manager's time with a token bucket, so that a flood from it does not delay other
+ * nodes.
+ */
 export class FairShare extends Budget {
   readonly #env: Env
   readonly #sockets = new Set<WebSocket>()

@@ -14,7 +14,10 @@ export interface Host {
   readonly isEngineQueued?: () => Promise<boolean>
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
-  /** See `Doctor.findConditions`. Absent on a simulated host, like `findTakenPorts`. */
+  /**
+   * Finds the host's lasting faults, which the node reports by itself (see `Doctor.findConditions`). Absent on a
+   * simulated host, like `findTakenPorts`.
+   */
   readonly findConditions?: () => Promise<readonly NodeCondition[]>
   readonly findTakenPorts?: (ports: readonly WantedPort[]) => Promise<readonly TakenPort[]>
   /** Looks up a node-local network in the engine by name or ID. Returns its name, or undefined if there is none. */

@@ -37,7 +37,10 @@ interface ManagerCallOptions {
 
 type OnLeader = ManagerCallServer<Manager>['onLeader']
 
-/** Returns the handlers of the calls that managers serve. */
+/**
+ * Returns the handlers of the RPCs that a manager serves on its cluster port. Most are wrapped in `onLeader`, which
+ * makes a follower forward the call to the leader.
+ */
 export function listManagerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
   const { keys, identity, running, parts } = options
   const onLeader = leaderOnly(options)

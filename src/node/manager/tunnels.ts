@@ -17,8 +17,9 @@ const ownIdleMs = 15_000
 
 /**
  * Makes this manager's calls to other nodes. Managers may be unable to reach a node, so the leader asks the node, over
- * its session, to connect back. A tunnel carries one call at a time, so that its data cannot delay the
- * session. Only tunnels to the manager's own node are reused, because another node may have died since its last call.
+ * its agent session, to connect back to this manager. That connection is a "tunnel".
+ * A tunnel is separate from the session, so that its data cannot delay the session, and carries one call at a time.
+ * Only tunnels to the manager's own node are reused, because another node may have died since its last call.
  */
 export class Tunnels {
   readonly #env: Env

@@ -1,3 +1,5 @@
+// Builds the errors for a node whose own files are missing or corrupt. Each message tells the user how to recover.
+
 import { DatabaseError } from '../../env/db/index.js'
 import { asError } from '../../env/as-error.js'
 import { SwarmError, errorText } from '../../model/errors.js'

@@ -39,7 +39,10 @@ export interface OwnManager {
   readonly issue: (csrPem: string) => Promise<IssuedCertificate> | undefined
 }
 
-/** Chooses a manager, and connects to it with this node's credentials. */
+/**
+ * This node's client for the managers: it chooses one, and opens RPCs, sessions and tunnels with the node's
+ * certificate.
+ */
 export class ManagerClient {
   readonly remotes: Remotes
   own: OwnManager | undefined

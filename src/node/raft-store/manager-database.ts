@@ -27,10 +27,11 @@ export interface ManagerDatabase {
 const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
 
 /**
- * Opens `manager.db`, and verifies all of it before anything is written, deleted or served.
+ * Opens `manager.db`, and verifies all of it before anything is written, deleted or served. The objects, the Raft log
+ * and the events each have a "manifest": a stored summary that must match what was loaded.
  * @param mayCreate true only for a new Raft member. For an existing member, an empty database means lost votes and
  * entries.
- * @param ballastFraction see `IoEnv.openDatabase`.
+ * @param ballastFraction how much of the ballast (reserved disk space) a write may free. See `IoEnv.openDatabase`.
  * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if a development build wrote it.
  * @throws {DatabaseError} if the disk fails.
  */
@@ -82,7 +83,8 @@ async function checkStructure(db: Database, mayBeNew: boolean): Promise<boolean>
   const result = textColumn(check, 'integrity_check')
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
-  // `format.json` normally tells the epoch, but a backup that was unpacked by hand lacks that file.
+  // Check the epoch (the generation of the data format). `format.json` normally has it, but a backup that was unpacked
+  // by hand lacks that file.
   const [header] = await db.read('PRAGMA user_version')
   const dataEpoch = Number(header?.['user_version'])
   const isNew = mayBeNew && dataEpoch === 0

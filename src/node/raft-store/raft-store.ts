@@ -40,7 +40,7 @@ export interface RaftStoreOptions {
   readonly onUnsupported: (error: Error) => void
   /** Called when Raft has stopped, because it could not write or apply its log. It acknowledges nothing more. */
   readonly onFatal: (error: Error) => void
-  /** See `IoEnv.openDatabase`. */
+  /** How much of the ballast (reserved disk space) a write may free on a full disk. See `IoEnv.openDatabase`. */
   readonly ballastFraction?: number
 }
 
@@ -204,7 +204,8 @@ async function openParts(
   const afterLog: Pick<Database, 'read' | 'write'> = {
     read: (sql, params) => db.read(sql, params),
     async write(ops) {
-      // The log already has these objects. Do not spend the last of the ballast on a second copy.
+      // The disk is full, and the last of the reserved space (ballast) is for removing a service. Do not spend it on
+      // these objects, which the Raft log already has.
       if (ballastFraction === ballastFractions.removal && isFull(env.files.space(dirname(db.path))))
         throw new DatabaseError(db.path, 'SQLITE_FULL', `the disk of ${db.path} is full`)
       await db.write(ops, raftLogChain)

@@ -1,3 +1,6 @@
+// Helpers for a manager or witness whose disk is full. It cannot write its Raft state, so it stops voting until there
+// is free space. A user can still remove a service to free some.
+
 import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { isFull, findWorstPressure, formatPressure, type DiskPressure } from '../../model/nodes/disk.js'

@@ -1,3 +1,6 @@
+// Starts and stops, in the right order, everything that runs while this node is in a swarm. Every node has both roles:
+// the worker role runs tasks, and the manager role stays idle unless the node has a manager's certificate.
+
 import { dirname } from 'node:path'
 import type { KeyReadWriter } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
@@ -32,7 +35,7 @@ export interface Roles {
   readonly removals: VolumeRemovals
 }
 
-/** The features' parts on a node. */
+/** The components that features, such as backups, add to a node. Those for managers are loaded only on a manager. */
 export interface NodeParts {
   readonly worker: readonly NewWorkerPart[]
   readonly loadManager: Loader<readonly ManagerPart[]>
@@ -114,6 +117,7 @@ export async function startRoles(
 }
 
 /**
+ * Opens the agent's database of tasks.
  * @throws {SwarmError} Unavailable if the disk is full. The agent then waits for free space. The manager still starts.
  */
 function openTaskDatabase(env: IoEnv, { path, workerDatabase }: SwarmDirectory): Promise<TaskDatabase> {

@@ -38,7 +38,10 @@ export interface ManagerRoleOptions extends Pick<
   readonly discardTask: (taskId: string, onStopped: () => void) => Promise<void>
 }
 
-/** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
+/**
+ * The backoff for retrying a failed start.
+ * Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go.
+ */
 export const restartBackoff = { firstMs: 200, maxMs: 30_000 }
 /**
  * How long a restarted manager waits before it asks to join Raft. This gives its log time to load, which may show that
@@ -57,7 +60,12 @@ const piecesForEngine = 3
 const removalMs = 60_000
 const removalPollMs = 100
 
-/** Runs the manager while this node has a manager certificate, and keeps it joined to the Raft cluster. */
+/**
+ * Runs the manager while this node has a manager certificate, and keeps it joined to the Raft cluster.
+ * It also handles a full disk. The node reserves some space in "ballast" files, which it deletes when a write needs the
+ * space. When only the last part of the ballast is left, the manager pauses until the disk has free space. That last
+ * part lets it run again briefly, so that a user can remove a service.
+ */
 export class ManagerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
@@ -244,7 +252,8 @@ export class ManagerRole {
   /** Stops `server` until the disk has free space. If a removal is unfinished, restarts it with more of the ballast. */
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
-    // If the swarm has other managers, they report this one.
+    // If this is the only manager, keep `leaderWatch` running to notify users of the pause. Otherwise the others report
+    // it.
     const leaderWatch = isOnlyManager(server.manager, this.#membership.nodeId) ? this.#leaderWatch : undefined
     const { view } = server.manager
     const isRemoving = listOrphanedTasks(view).length > 0
@@ -436,7 +445,7 @@ export class ManagerRole {
     }
   }
 
-  /** @param leaderWatch keeps running if it is given. */
+  /** @param leaderWatch pass the current watch to keep it running. Without it, the watch stops with the manager. */
   async #stopServer(leaderWatch?: LeaderWatch): Promise<void> {
     const server = this.#server
     this.#server = undefined

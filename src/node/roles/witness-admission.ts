@@ -1,3 +1,6 @@
+// Makes `skep witness` a member of a swarm. A witness is a node that votes in Raft, but stores none of the swarm's
+// data.
+
 import { certificateIdentity, KeyReadWriter, type LoadOutcome } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { defaultClusterPort, formatHostPort, parseHostPort } from '../cluster-port/addresses.js'

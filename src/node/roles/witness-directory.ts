@@ -15,7 +15,9 @@ const StateSchema = Type.Object({
 /** The addresses and the list of managers that a witness keeps on disk. */
 export type WitnessState = Readonly<Static<typeof StateSchema>>
 
-/** Reads and writes the files that a witness keeps in `DATA_ROOT/witness`. */
+/**
+ * Reads and writes the files in `DATA_ROOT/witness`. A witness is a node that votes in Raft, but stores no swarm data.
+ */
 export class WitnessDirectory {
   readonly path: string
   readonly #files: Files

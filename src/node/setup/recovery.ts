@@ -1,3 +1,6 @@
+// Helpers for disaster recovery, which makes one manager the only manager of its swarm: after a lost quorum (`docker
+// swarm init --force-new-cluster`), or from a backup. `Node` runs these operations.
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
