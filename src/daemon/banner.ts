@@ -19,7 +19,7 @@ export interface Started {
   readonly hasTls: boolean
   /** True if the dashboard is served at `/ui`. */
   readonly hasDashboard: boolean
-  /** True if a plain user runs skepd on a real engine. */
+  /** True if skepd does not run as root, and uses a real engine rather than the simulated one. */
   readonly lacksRoot: boolean
   readonly membership: NodeMembership
 }

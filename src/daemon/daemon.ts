@@ -1,3 +1,6 @@
+// Assembles the daemon: locks the data root, opens the host's network and the engine, creates this node, and serves the
+// API. Each step registers how to undo it, and a shutdown runs those steps in reverse.
+
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inTime } from '../env/deadline.js'
@@ -136,8 +139,8 @@ async function loadMetrics(features: readonly DaemonFeature[]): Promise<Metrics>
 }
 
 /**
- * Removes the swarm's containers, networks and rules from the host, as a leave does, but keeps the node's data. They
- * would break Docker's own swarm mode once Skep is uninstalled. Does nothing on a host that is in no swarm.
+ * Removes the swarm's containers, networks and rules from the host, as a leave does, but keeps the node's data. Those
+ * leftovers would break Docker's own swarm mode once Skep is uninstalled. Does nothing on a host that is in no swarm.
  * @throws {OptionError} if a daemon uses the data root.
  * @throws {SwarmError} Unavailable if the engine does not respond. Interfaces and rules are removed regardless.
  */

@@ -6,7 +6,7 @@ import { lockFile } from '../env/file-lock.js'
 import { ballastFractions, releaseBallast } from '../env/ballast.js'
 import { OptionError } from './options.js'
 
-/** Enough pieces of the ballast for the directories, sockets and small files that a start creates. */
+/** How many pieces of the reserved disk space to free at most. That suffices for the files that a start creates. */
 const piecesToStart = 8
 
 /** If the disk is full, frees some of the ballast, which is disk space that Skep has reserved for this case. */

@@ -30,7 +30,7 @@ export type Routes = (app: FastifyInstance, context: RouteContext) => void
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** The caller, and the swarm as it may use it. `AccessCheck` sets it before any route runs. */
+    /** The caller, and its access to the swarm. `AccessCheck` sets it before any route runs. */
     access: RequestAccess
     /** The route that serves the request. */
     definition: RouteDefinition
@@ -38,7 +38,7 @@ declare module 'fastify' {
     apiVersion: string
     /** The request body before decoding. */
     rawBody: Buffer | undefined
-    /** For `awaitOutcome`, which may have to begin the response early. */
+    /** The raw response. `awaitOutcome` needs it to send heartbeats during a long wait. */
     response: ServerResponse
   }
   interface FastifyContextConfig {

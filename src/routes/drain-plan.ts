@@ -39,12 +39,19 @@ type Move = DrainPlan['moves'][number]
 type Target = Move['targets'][number]
 type Forecast = DrainPlan['tasks'][number]
 
-/** How many targets a move gets. The later ones help if a node refuses, for example because its disk is full. */
+/**
+ * How many candidate nodes the plan lists for each move. The later ones are fallbacks if a node refuses, for example
+ * because its disk is full.
+ */
 const maxTargets = 3
-/** How many nodes' reasons an obstacle quotes. */
+/** If no node can take a volume, the plan quotes the reasons of at most this many nodes. */
 const maxReasons = 3
 
-/** Predicts what a drain does to the tasks and the data of a node. It changes no object and no data. */
+/**
+ * Predicts what a drain does to the tasks and the data of a node. The plan says where each task would go, and which
+ * local volumes can move with their tasks. A "copy" is the files that one node has in a volume. The planner changes no
+ * object and no data.
+ */
 export class DrainPlanner {
   readonly #env: Env
   readonly #store: TimedView
@@ -85,7 +92,9 @@ export class DrainPlanner {
     return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
   }
 
-  /** Returns the move of a copy and the volumes that must move with it, or the reason why there is none. */
+  /**
+   * Plans the move of a copy, and of the volumes that must move with it. Returns the reason if no node can take them.
+   */
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (isTemplate(copy)) {
@@ -126,7 +135,7 @@ export class DrainPlanner {
     const from = { nodeId: this.#node.id, hostname: getHostname(this.#node) }
     const meta = { id: newId(env), version: 0, createdAtMs: 0, updatedAtMs: 0 }
     const move = { ...newMove, ...meta, volumes, from, to, replace }
-    // The move has no record to update.
+    // This move is only a trial, so it has no record in the store to update.
     const store = { ...this.#store, update: () => Promise.resolve() }
     const step = new MoveStep({ env, store, obstaclesOn: listNodeObstacles, getCallee }, move, this.#signal)
     try {
@@ -164,7 +173,8 @@ export class DrainPlanner {
       const [replica] = [...(there?.users ?? []), ...listTasksUsing(view, volume, node.id).map(replicaName)]
       if (replica !== undefined)
         throw wrongState(`${replica} uses its own ${volumeKey(volume)} on ${hostname}`)
-      // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
+      // Replace only files that Skep knows to be outdated. The node refuses the move if the volume has any other files
+      // there.
       replace ||= there !== undefined && !isCurrent(there) && !there.isNewer
     }
     for (const replica of this.#listReplicas(volumes)) {
@@ -209,6 +219,7 @@ export class DrainPlanner {
       .map((task) => assumeRunningOn(task, nodeId))
   }
 
+  /** Predicts what the drain does to one task: whether it stops, moves (with or without its data), or has to wait. */
   async #forecast(task: Task, moves: readonly Move[]): Promise<Forecast> {
     const forecast = (outcome: Forecast['outcome'], reason: string, hostnames: readonly string[] = []) => ({
       taskName: taskName(task),
@@ -247,8 +258,9 @@ export class DrainPlanner {
   }
 
   /**
-   * Describes the task's files on this node, from the node's report. That includes mounts which are scratch only by
-   * default: the store has no record of them, and the user may not know that their files stay behind.
+   * Describes the task's files on this node, from the node's report. That includes mounts which Skep treats as
+   * disposable (scratch) by default, without a label. The store has no record of them, and the user may not know that
+   * their files stay behind.
    */
   #listFilesLeftBehind(task: Task): readonly string[] {
     const spec = findDeclaringSpec(this.#view, task)

@@ -94,9 +94,10 @@ function mustBeAdministrator({ access }: FastifyRequest): void {
 }
 
 /**
- * Looks an image up in its registry. Passes only a validated name and one login to the engine.
+ * Looks an image up in its registry. Passes only a validated name and one login to the engine, so that it is safe for
+ * users who may not use the engine otherwise.
  * @param credentials the node's logins, which replace the user's. `skep deploy` learns this way whether a task needs
- * `--with-registry-auth`. A deployer's tasks never use them.
+ * `--with-registry-auth`. The tasks of a user with the role `deploy` never use the node's logins.
  */
 async function inspectDistribution(
   engine: HostEngine,

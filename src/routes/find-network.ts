@@ -88,7 +88,8 @@ export function mergeNetworks(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): readonly FoundNetwork[] {
-  // If the engine has both a fallback bridge and its successor, the later one wins.
+  // While overlay networking does not work, a plain bridge stands in for a swarm network. If the engine has both that
+  // bridge and the network that replaces it, the replacement wins, because it comes later in `local`.
   const backingNetworks = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
   const networks = listVisibleNetworks(view).map((network): FoundNetwork => {
     const engineId = backingNetworks.get(network.id)

@@ -65,7 +65,8 @@ export function registerDockerRoutes(app: FastifyInstance, context: RouteContext
     done()
   })
 
-  // The routes and the audit record see the task's name in place of a Compose name.
+  // Replace a container's Compose name (`db`) in the URL with its task's name, before any route or audit record sees
+  // it.
   app.addHook('onRequest', (request, _reply, done) => {
     if (!/^\/(containers\/|commit\?|build\?)/.test(request.url)) done()
     else resolveContainerName(context, request).then(() => done(), done)

@@ -21,8 +21,9 @@ const execShape = new Shape(
 )
 
 /**
- * Forgets the execs of this node's engine when skepd restarts, as dockerd does. A restart cuts off an exec's output.
- * The docker CLI mistakes that for the end, inspects the exec, and would exit with 0 if the engine responded.
+ * Makes `docker exec` fail if a restart of skepd has cut off its output. The docker CLI mistakes the closed connection
+ * for the end of the output, and inspects the exec. If the engine responded, the CLI would exit with 0. So skepd
+ * responds with 404 for execs from before its restart, as dockerd does.
  */
 export class LocalExecs {
   readonly #engine: Pick<HostEngine, 'call'>

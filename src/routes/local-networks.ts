@@ -9,7 +9,7 @@ import type { LocalNetwork } from './find-network.js'
 
 /**
  * Lists the engine's networks, including those that implement cluster networks. Returns an empty list if the engine is
- * unavailable, so that callers can still show the cluster's networks. Those of Skep's driver come last.
+ * unavailable, so that callers can still show the cluster's networks. Networks with Skep's driver come last.
  * @param query a query string, including its leading `?`.
  */
 export async function localNetworks(

@@ -17,7 +17,10 @@ export function listManagers(
   return managers
 }
 
-/** Counts all managers, and those that this manager sees as reachable. */
+/**
+ * Counts all managers, and those that this manager sees as reachable. `spare` is how many more may fail before the
+ * quorum is lost.
+ */
 export function countManagers(manager: ManagerReader): ManagerCount {
   const managers = listManagers(manager)
   const total = managers.length

@@ -16,7 +16,10 @@ import { serve } from './serve.js'
 
 const nodesAtOnce = 100
 
-/** Lets `skep deploy` find out where the sources of bind mounts are. */
+/**
+ * The routes with which `skep deploy` finds out which nodes have the host paths of a project's bind mounts. `compare`
+ * tells whether a path on this node is the same file as on the client's machine. `find` asks the nodes for the paths.
+ */
 export function registerPathRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm, daemon } = context.backend
 

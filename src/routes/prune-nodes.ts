@@ -15,7 +15,7 @@ const nodesAtOnce = 32
 interface Target {
   readonly nodeId: string
   readonly hostname: string
-  /** Its errors name the node. */
+  /** Prunes the node. An error's message includes the node's name. */
   readonly prune: (dryRun: boolean) => Promise<PruneReport>
 }
 
@@ -39,7 +39,8 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     const targets: Target[] = []
     for (const candidate of nodes) {
       if (candidate.witness) continue
-      // This node needs no tunnel, and a manager that has only just resumed has no session for one.
+      // Prune this node directly. A call would need the node's session, which a manager lacks if it has only just
+      // resumed after a full disk.
       if (candidate.id === thisNode?.nodeId) targets.push(thisNode)
       else targets.push(createRemoteTarget(swarm, candidate))
     }

@@ -1,5 +1,6 @@
-// Implements the header `Idempotency-Key`. The key is stored in the write's audit record, which commits together with
-// the write. So every manager can recognise a repeated request.
+// Implements the header `Idempotency-Key`, which lets a client retry a write without applying it twice. A request with
+// a key that has been used before is called a repeat. The key is stored in the write's audit record, which commits
+// together with the write. So every manager can recognise a repeated request.
 import { createHash } from 'node:crypto'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { byText } from '../env/order.js'
@@ -15,7 +16,7 @@ const preconditions = ['If-Match', 'If-None-Match', 'If-Unmodified-Since']
 
 /**
  * Returns the hook that stores a write's key in `RequestAccess`, and responds if the request is a repeat. The hook
- * refuses a key or a precondition that this operation would ignore, because the client relies on it.
+ * refuses a key or a precondition header that this operation would ignore, because the client would wrongly rely on it.
  */
 export function createKeyCheck(operation: Operation) {
   if (!isOwnWrite(operation)) return undefined

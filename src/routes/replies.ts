@@ -7,7 +7,10 @@ interface Schema extends Structure {
   readonly patternProperties?: Readonly<Record<string, Schema>>
 }
 
-/** The structure of each route's reply, or of one line of it. The bundler computes this value, so that no client loads the routes' schemas. */
+/**
+ * The structure of each route's response, or of one line of a stream. `call` checks responses against it. The bundler
+ * computes this value at build time, so that no client has to load the routes' schemas.
+ */
 export const replies: Readonly<Record<string, Structure>> = Object.fromEntries(
   operations.flatMap(({ route, responses }) => {
     const [response] = Object.values<string | { readonly schema: object; readonly itemSchema?: object }>(

@@ -1,3 +1,6 @@
+// Registers a route from its definition in `schema/`. The definition provides the route's path, its role, the decoding
+// of its requests, and the types of its handler. Skep does not use Fastify's own validation.
+
 import type { IncomingMessage } from 'node:http'
 import type {
   FastifyInstance,
@@ -49,7 +52,8 @@ type Handler<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => FastifyReply | P
 type Hook<O> = (request: RequestOf<O>, reply: ReplyOf<O>) => Promise<unknown>
 
 /**
- * Registers a route. The handler gets a decoded request, and a reply that has the status of a success.
+ * Registers a route. The handler gets a decoded request, and a reply whose status is already set to the route's first
+ * success status.
  * @param onRequest runs before the body is read, and may respond in the handler's place.
  */
 export function serve<const O extends RouteDefinition>(
@@ -104,6 +108,7 @@ export function routerPath({ route, hasSlashes }: Pick<RouteDefinition, 'route' 
   return splitRoute(route)[1].replaceAll(/\{(\w+)\}/g, hasSlashes ? '*' : ':$1')
 }
 
+/** Exposes the router's `*` parameter as `id`, for a route with `hasSlashes`. */
 async function nameWildcard(request: FastifyRequest): Promise<void> {
   request.params = { id: (request.params as { readonly '*': string })['*'] }
 }

@@ -1,3 +1,7 @@
+// The routes that preview and perform the removal of a stack, optionally with its local volumes. The preview (plan)
+// returns a `basis`, a fingerprint of what it would delete. If the client sends the basis with the removal, nothing is
+// deleted that the user has not seen in the plan.
+
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { stackNotFound } from '../manager/control/lookup.js'
@@ -20,14 +24,17 @@ import { lifecycleOperations, type StackVolume } from './schema/lifecycle.js'
 import type { StackChange } from '../manager/control/interface.js'
 import { serve } from './serve.js'
 
-/** The hashes of this many volumes fit into a URL. */
+/** Limits the volumes in a basis, so that it fits into a URL. */
 const maxVolumesInBasis = 1000
 
-/** The precondition of a removal. Its text is these hashes, joined by dots. */
+/** The precondition of a removal. The parameter `basis` consists of these hashes, joined by dots. */
 interface Basis {
-  /** The leader checks this one, in the transaction that removes the objects. */
+  /** The hash of the stack's objects. The leader checks it in the transaction that removes them. */
   readonly objects: string
-  /** An entry for each volume copy that the plan deletes, so that a repeated request can delete the remaining ones. */
+  /**
+   * One hash for each volume that the plan deletes on each node. They are separate, so that a repeated request can
+   * delete the remaining ones.
+   */
   readonly volumes: readonly string[]
 }
 
@@ -56,7 +63,7 @@ export function registerStackRemovalRoute(app: FastifyInstance, context: RouteCo
     return sendJson(reply, {
       basis: [basis, ...volumeHashes].join('.'),
       changes: changes.map(describeChange),
-      // `volumes` says what happens to the data.
+      // Clear `keptData`, because `volumes` already says what happens to the data.
       effects: effects.map((effect) => ({ ...effect, keptData: [] })),
       volumes,
       warnings: listed.warnings,
@@ -74,8 +81,8 @@ export function registerStackRemovalRoute(app: FastifyInstance, context: RouteCo
       withVolumes ? findVolumes(access, owner, { keepVolumes, skipSizes }) : { volumes: [], warnings: [] }
 
     const { result, earlier } = await writeOnce(request, async ({ control }) => {
-      // The write stores the idempotency key. So check first whether the request ends with 404, which must not use it
-      // up.
+      // A request that ends with 404 must not use up its idempotency key. The write would store the key, so check with
+      // a dry run first whether there is anything to remove.
       const mayBeMissing = access.key !== undefined && view.services.countBy('stack', stack) === 0
       if (mayBeMissing || (withVolumes && basis !== undefined)) {
         const preview = await control.removeStack({ name: stack, dryRun: true, withVolumes })
@@ -134,7 +141,7 @@ async function awaitTasks(
 ) {
   const { outcome } = await awaitOutcome(
     context,
-    // Send heartbeats only with `wait`, because they rule out an error status later.
+    // Send heartbeats only with `wait`, because the first heartbeat commits the response to status 200.
     { access, socket, response: query.wait ? response : undefined, query: { ...query, wait: true } },
     ({ view }) => {
       mustBeRemoved(view, stack)

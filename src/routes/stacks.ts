@@ -58,7 +58,7 @@ interface WantedStack {
   readonly prune: boolean
   readonly leaveData: readonly string[]
   readonly warnings?: readonly string[]
-  /** Returns the notes on mounts that a plan with these changes shows. */
+  /** Returns the notes about mounts to show in the plan, given the plan's changes. */
   readonly notesOn?: (changes: readonly ReturnType<typeof describeChange>[]) => readonly string[]
   /** The deployment's message, unless the request has its own. */
   readonly message?: string | undefined
@@ -67,9 +67,13 @@ interface WantedStack {
   /** See `Deployment.model`. */
   readonly model?: string | undefined
 }
+/** Builds the wanted stack from a request: from a Compose model, from specs, or from an earlier deployment. */
 type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
-/** Skep's own routes that deploy a stack as a whole. */
+/**
+ * Skep's own routes that deploy a stack as a whole, and show its history. A stack comes as a Compose model, as
+ * ready-made specs, or from an earlier deployment (a rollback). Each of these has a `plan` route, which is a dry run.
+ */
 export function registerStackRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, operations.history, (request, reply) => sendHistory(request, reply, { withSpecs: false }))
 
@@ -361,7 +365,10 @@ function toDependency({
   return { serviceName, dependsOn, condition, required, restart }
 }
 
-/** Returns the arguments of `deployStack`. A deployer's stack must pass its checks before any node is asked about it. */
+/**
+ * Returns the arguments of `deployStack`. For a user with the role `deploy`, a dry run first checks the user's rights,
+ * before any node is asked about the stack.
+ */
 async function buildDeployArguments(
   context: RouteContext,
   { access, params }: StackRequest,

@@ -39,7 +39,7 @@ import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
 import { toOutcome } from '../model/stacks/deployment.js'
 
-/** Workers never load this code. */
+/** Loaded on first use, because only managers need this code. */
 const loadProblems = () => import('../manager/problems/index.js')
 
 /** The routes behind `skep status`. They work on any manager, and the status itself even without a leader. */
@@ -161,7 +161,10 @@ export function collectProblemFacts(
   }
 }
 
-/** A stack's scope includes its removed services, because they may have left data behind. */
+/**
+ * Returns the scope that selects the problems of one service or stack. A stack's scope includes its removed services,
+ * because they may have left data behind.
+ */
 export function getScope(view: View, name: string, services: readonly Service[]): ProblemScope {
   const names = new Set(services.map(({ spec }) => spec.Name))
   const isStack = services.some((service) => getStackName(service) === name)

@@ -68,7 +68,10 @@ export function filtersByService(filters: Filters): boolean {
   return filters.get('label').some(isServiceFilter)
 }
 
-/** Applies the filter that `toEngineFilters` leaves out, to labels from the engine. */
+/**
+ * Applies a filter on Compose's service label to a container's labels from the engine. `toEngineFilters` leaves that
+ * filter out, because the engine stores a task's Compose service under another label.
+ */
 export function allowsService(filters: Filters, labels: Labelled['Labels']): boolean {
   return !filtersByService(filters) || filters.allowsLabels('label', showServiceLabel(labels ?? {}))
 }

@@ -29,8 +29,8 @@ export function registerSystemRoutes(app: FastifyInstance, { backend }: RouteCon
 
   serve(app, operations.info, async ({ access, query }, reply) => {
     const { swarm, daemon } = backend
-    // A viewer or deployer gets only what Docker's CLI needs to deploy a stack. The rest describes the host or other
-    // stacks.
+    // A user with the role `view` or `deploy` gets only what Docker's CLI needs to deploy a stack. The rest describes
+    // the host or other stacks.
     if (access.restriction !== undefined)
       return sendUnchecked(reply, buildBriefInfo(daemon, buildNodeInfo(swarm.status())))
     if (!query.skipEngine) return sendUnchecked(reply, await info(backend))
@@ -75,7 +75,8 @@ async function version({ engine, daemon }: Backend, asksEngine: boolean): Promis
 
 async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   const latest = await readLatestResponse(engine, '/info')
-  // This comes last, because a node that retries its start can become `pending` again while the engine responds.
+  // Wait for the node only after the engine's response, because a node that retries its start can become `pending`
+  // again while the engine responds.
   await swarm.settled()
   const swarmSection = buildSwarmInfo(swarm)
   const response = latest === undefined ? buildPlaceholderInfo(daemon) : (parseBody(latest) as Json)

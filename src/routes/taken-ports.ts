@@ -25,7 +25,7 @@ const nodesAtOnce = 100
 
 /**
  * Asks the nodes whether the ports that a stack newly publishes are free. Skips a node that does not respond, because
- * it reports a taken port itself later.
+ * that node reports a taken port later anyway.
  * @throws {SwarmError} InvalidArgument if a port is taken on any node, or in host mode on every node.
  */
 export async function checkPortsAreFree(
@@ -88,8 +88,8 @@ function listPorts({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
 }
 
 /**
- * Whether a task may hold the port. The managers resolve such conflicts. A task of this stack in the host's network may
- * hold any port.
+ * Whether the container that holds the port may be one of the swarm's tasks. Such a conflict is not reported here,
+ * because the managers resolve it. A task of this stack in the host's network may hold any port.
  */
 function mayBelongToTask(view: View, { id }: Node, stack: string, port: TakenPort): boolean {
   if (!port.isContainer) return false

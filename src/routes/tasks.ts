@@ -33,7 +33,8 @@ export function registerTaskRoutes(app: FastifyInstance, context: RouteContext):
       const sources = [view.tasks.list(), view.networks.list()] as const
       return listCache.send(reply, sources, () => selectTasks(view, filters), createEncoder(view))
     }
-    // For a discovery client, the view hides the labels that a task copies from its service. Filter by the service's.
+    // For a task with `skep.api=discover`, the view hides the labels that tasks copy from their services. So filter by
+    // the service's own labels instead.
     const getServiceLabels = (task: Task) => view.services.get(task.serviceId)?.spec.Labels
     const isDiscovery = request.access.role === 'discover'
     let tasks = selectTasks(view, filters, isDiscovery ? getServiceLabels : undefined)
@@ -58,8 +59,8 @@ function createEncoder(view: View): (task: Task) => Buffer {
 }
 
 /**
- * Shows running tasks as STARTING while Skep has not yet decided whether their release works. Docker's CLI would
- * otherwise report success too early. Other lists show these tasks as RUNNING, because they receive requests.
+ * Shows running tasks as STARTING while Skep has not yet decided whether their service's new spec works. Docker's CLI
+ * would otherwise report success too early. Other lists show these tasks as RUNNING, because they receive requests.
  */
 function showUndecidedAsStarting(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
   const undecided = new Set<string | undefined>()

@@ -63,7 +63,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
   })
 }
 
-/** Checks an upgrade. Returns the function that starts it, or undefined if the route has none. */
+/** Checks an upgrade. Returns the function that starts it, or undefined if the route does not support upgrades. */
 async function prepare(
   { engine, accessCheck, remote, names, execs, webSockets }: UpgradeContext,
   request: IncomingMessage,

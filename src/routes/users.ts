@@ -132,7 +132,7 @@ function getUserPortAddress(view: View, nodeAddr: string): string {
 /**
  * Lists the objects and data that already exist under a stack's name. A user who is given the stack gets access to all
  * of them, even those of an earlier owner: `docker stack rm` keeps data, grants and history.
- * @param volumes those of all nodes. A stack may mount every volume that is named after it.
+ * @param volumes the volumes of all nodes. A stack may mount every volume that is named after it.
  */
 function describeStackContents(
   view: View,

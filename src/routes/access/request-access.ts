@@ -19,8 +19,8 @@ export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs
   /** Writes as the caller, with its checks and audit records. */
   readonly control: Control
   /**
-   * The whole store, which a preview of the scheduler's decisions needs. A message built from it may name only the
-   * stacks that `RequestAccess.visibility` includes.
+   * The whole store, including other stacks, for work such as explaining the scheduler's decisions. A message built
+   * from it may name only the stacks that `RequestAccess.visibility` includes.
    */
   readonly wholeView: View
 }

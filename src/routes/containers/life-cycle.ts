@@ -53,13 +53,17 @@ export function registerLifeCycleRoutes(
       const response = await (starts
         ? attachments?.start(params.id, send)
         : attachments?.update(params.id, send))
-      // There is no response if the container is in no swarm network.
+      // `attachments` returns undefined if the container is in no swarm network. The engine then gets the request as it
+      // is.
       return response === undefined ? forwardToEngine(engine, request, reply) : relay(reply, response)
     })
   }
 }
 
-/** @param reference a container's name, or a prefix of its ID. */
+/**
+ * Finds the task on this node that a container belongs to.
+ * @param reference the container's name, or a prefix of its ID.
+ */
 async function findLocalTask({ engine, swarm }: Backend, reference: string): Promise<NodeTask | undefined> {
   const tasks = [...(swarm.tasks ?? [])]
   const named = tasks.find(({ task }) => taskName(task) === reference.replace(/^\//, ''))
@@ -71,7 +75,10 @@ async function findLocalTask({ engine, swarm }: Backend, reference: string): Pro
   return matching.find(({ status }) => status.container?.containerId === container?.Id)
 }
 
-/** Stops or starts a task's container, and keeps the task. If a start fails, the task ends, and is replaced. */
+/**
+ * Stops or starts a task's container without ending the task, so that `docker stop` and `docker start` work as with
+ * Compose. If a start fails, the task ends, and is replaced.
+ */
 async function operateTask(
   local: NodeTask,
   action: Action,

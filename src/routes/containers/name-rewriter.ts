@@ -12,8 +12,9 @@ import { chooseCurrent, type ContainerNames, type NamedTask } from '../container
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
 /**
- * Shows the containers of a Compose project as Compose would have created them. A `container_name` replaces the task's
- * name. Compose's default name only follows it in lists, because scripts for a swarm read the task's name there.
+ * Shows the containers of a Compose project as Compose would have created them. An explicit `container_name` replaces
+ * the task's name. Compose's default name (`shop-db-1`) is only added as a second name in lists, because scripts for a
+ * swarm expect the task's name first.
  */
 export function createNameRewriter({ names }: RouteContext): ContainerRewriter {
   return {
@@ -50,7 +51,10 @@ export function addServiceLabel(container: InspectedContainer): InspectedContain
   return { ...container, Config: { ...Config, Labels: showServiceLabel(Config.Labels) } }
 }
 
-/** Names the current containers of the services in `volumes_from`. acme-companion finds its proxy this way. */
+/**
+ * Fills `HostConfig.VolumesFrom` with the current containers of the services in the Compose file's `volumes_from`.
+ * acme-companion finds its proxy this way.
+ */
 function addVolumesFrom(
   container: InspectedContainer,
   { task: { serviceAnnotations } }: NamedTask,
@@ -71,8 +75,8 @@ function addVolumesFrom(
 }
 
 /**
- * Resolves the Compose names of the containers that a new container refers to. The body comes unchecked from the client,
- * so a field of the wrong type stays for the engine to refuse.
+ * Resolves the Compose names of the containers that a new container refers to. The body comes unchecked from the
+ * client, so a field of the wrong type is left as it is, for the engine to refuse.
  * @returns the same object if it has no such name.
  */
 export async function resolveReferences(
@@ -107,7 +111,7 @@ export async function resolveReferences(
 
 /**
  * Makes the filters `name`, `before` and `since` of a container list match Compose names too.
- * @param url that of `GET /containers/json`, without the API version.
+ * @param url the URL of a `GET /containers/json` request, without the API version.
  */
 export async function resolveNameFilters(
   names: ContainerNames,

@@ -20,7 +20,7 @@ type NamedEndpoint = readonly [network: string, endpoint: ShownEndpoint]
 
 /** The swarm networks on this node, as far as one container's response needs them. */
 interface NodeNetworks {
-  /** The engine's networks that back swarm networks. */
+  /** The engine's local networks that implement swarm networks on this node. Each has its own ID in the engine. */
   readonly backing: readonly LocalNetwork[]
   /** Returns the networks and addresses that a standalone container holds. */
   readonly getHeld: (containerId: string) => AssignedTask['networks']

@@ -4,18 +4,22 @@ import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
 export function createSecretVariableRewriter({ backend: { swarm } }: RouteContext): ContainerRewriter {
   return {
-    // The attachments exist while the node runs tasks.
+    // `attachments` is defined only while this node is in a swarm. Otherwise it has no tasks with secrets.
     isActive: () => swarm.attachments !== undefined,
     inspect: hideSecretValues,
     list: (containers) => containers,
   }
 }
 
-/** Hides the variables that have a secret's value, because people paste the output of `docker inspect`. */
+/**
+ * Hides the values of environment variables that were filled from a secret (`{{secret "key"}}`), because people paste
+ * the output of `docker inspect`.
+ */
 export function hideSecretValues(container: InspectedContainer): InspectedContainer {
   const { Labels, Env } = container.Config ?? {}
   const label = Labels?.[secretVariablesLabel]
   if (label === undefined || !Env) return container
+  // The label joins the names with `=`, which no variable's name can contain.
   const names = new Set(label.split('='))
   const shown = Env.map((entry) => {
     const [name = ''] = entry.split('=', 1)

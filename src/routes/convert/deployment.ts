@@ -15,6 +15,7 @@ import type { TimedView, View } from '../../store/store.js'
 import type { DeploymentResponse } from '../schema/types.js'
 import { getDeploymentId, type StackState } from '../../manager/control/stack-history.js'
 
+/** Returns the API's fields for a deployment's identity and result: its status, its times, and why it has failed. */
 export function toVerdict(entry: StackState) {
   const { number, attempt } = entry
   const identity = { deploymentId: getDeploymentId(entry), number }
@@ -30,7 +31,7 @@ export function toVerdict(entry: StackState) {
   } as const
 }
 
-/** Returns the stored part of a deployment. */
+/** Converts a deployment to the API's JSON, without the fields that depend on the current state of its services. */
 export function toDeployment(entry: StackState): Omit<DeploymentResponse, 'rollbackTo' | 'services'> {
   const { author, message, pruned = [] } = entry.attempt ?? {}
   return {
@@ -51,7 +52,10 @@ export function listStackNames(view: View): readonly string[] {
   return [...names].sort()
 }
 
-/** @throws {SwarmError} NotFound. */
+/**
+ * Returns a stack's entry for lists and watches. Its state is that of its worst service.
+ * @throws {SwarmError} NotFound.
+ */
 export function summariseStack({ view, clock }: TimedView, stackName: string) {
   const services = findStack(view, stackName)
   // An error in one service must not end every client's watch. The status reports that error.

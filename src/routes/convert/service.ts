@@ -33,8 +33,9 @@ export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buff
 }
 
 /**
- * Whether Docker's API hides that the service's update is paused. It does so after a scaling, which Docker's CLI would
- * otherwise report as failed: Docker clears the update status at each write. `/skep/v1` still reports the pause.
+ * Whether the Docker-compatible API omits the `UpdateStatus` of a paused update. It does so after the service was
+ * scaled, because Docker's CLI would otherwise report the scaling as failed. (Docker itself clears the update status at
+ * each write.) `/skep/v1` still reports the pause.
  */
 export function hidesPause(service: Service): boolean {
   if (!isPaused(service)) return false

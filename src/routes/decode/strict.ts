@@ -1,3 +1,6 @@
+// The decoder for the queries and bodies of Skep's own routes. Unlike Docker's (`decode.ts`), it rejects unknown,
+// repeated and missing names, so that a misspelt `dryRun` cannot turn a preview into a write.
+
 import type { TSchema } from 'typebox'
 import { SwarmError, type ErrorReason } from '../../model/errors.js'
 import { findSimilarNames } from '../../model/text/nearest.js'

@@ -90,15 +90,18 @@ const eventShape = new Shape(
 )
 
 /**
- * Returns a function that puts a task's `container_name` and Compose's service label into the engine's events. It
- * returns undefined for an event that a filter for these excludes. The engine cannot apply the filter `container`, because
- * a Compose name passes from one container to the next. Behaviour: moby daemon/events/filter.go.
+ * Returns a function that puts a task's `container_name` and Compose's service label into the engine's events. That
+ * function also applies the client's filters on the container and on Compose's service label, and returns undefined for
+ * an excluded event. The engine cannot apply the filter `container`, because a Compose name passes from one container
+ * to the next. Behaviour: moby daemon/events/filter.go.
  */
 export function createContainerEventRewriter(
   names: Pick<ContainerNames, 'listLocal'>,
   filters: Filters,
 ): (line: string) => string | undefined {
-  /** By task ID. The agent forgets a task before its container is destroyed. */
+  /**
+   * The Compose names by task ID. They are cached, because the agent forgets a task before its container is destroyed.
+   */
   const known = new Map<string, ComposeName>()
   const learn = (taskId?: string) => {
     for (const { task, name, isExplicit } of names.listLocal())

@@ -22,12 +22,13 @@ import {
 } from './engine.js'
 import { serve, type RequestOf } from '../serve.js'
 
+/** How long to wait for the engine's last events once the time `until` has come. */
 const engineEndMs = 2000
 /** A client that falls further behind than this is disconnected. */
 const maxWaitingEvents = 10_000
 const eventsPerWrite = 200
 
-/** An event of the swarm, or the engine's JSON of one. */
+/** An event of the swarm, or an event of the engine as JSON text. */
 type QueuedEvent = SwarmEvent | string
 
 /**

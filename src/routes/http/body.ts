@@ -21,7 +21,9 @@ const drainFactor = 16
 
 /** Limits the JSON values in a request body, because each costs time to parse and store. A service has about 100. */
 export const maxJsonValues = 10_000
-/** Replaces `maxJsonValues` on a route that `takesPorts`. */
+/**
+ * Replaces `maxJsonValues` on a route with `takesPorts`, because clients expand a port range into one entry per port.
+ */
 export const maxValuesWithPorts = 500_000
 
 /** Chunks are concatenated in groups of this size, because a tiny chunk uses far more memory than its content. */

@@ -15,10 +15,10 @@ export const sliceLimits = { objects: 200, bytes: 512 * 1024 } as const
 export const heartbeatMs = 5000
 
 declare const json: unique symbol
-/** A reply whose body must be a `T`. */
+/** A reply whose body must be a `T`. The `json` member exists only for the type checker. */
 export type JsonReply<T> = FastifyReply & { readonly [json]?: readonly [T] }
 
-/** Makes the compiler name the members that a response has, but its schema lacks. */
+/** Causes a compile error that lists the members which a response has, but its schema lacks. */
 type Without<Extra> = [Extra] extends [never] ? unknown : { readonly notInSchema: Extra }
 
 /** Sends JSON as Docker does: no HTML escapes, a trailing newline, and no charset in the content type. */
@@ -44,11 +44,14 @@ export function sendEncoded(reply: FastifyReply, json: string | Buffer): Fastify
   return reply.send(typeof json === 'string' ? Buffer.from(json) : json)
 }
 
-/** Sends a space every `heartbeatMs` until the JSON follows. The first space commits the response to status 200. */
+/**
+ * Sends a space every `heartbeatMs` until the JSON follows, because clients and proxies close silent connections. The
+ * first space commits the response to status 200.
+ */
 export function keepAlive(env: Env, response: ServerResponse): void {
   const beat = () => {
     if (response.writableEnded || response.destroyed) return
-    // The second header keeps nginx from holding the spaces back.
+    // The second header keeps nginx from buffering the spaces.
     if (!response.headersSent)
       response.writeHead(200, { 'Content-Type': 'application/json', 'X-Accel-Buffering': 'no' })
     response.write(' ')

@@ -46,7 +46,7 @@ export class ResponseStream {
     onHalfClose(reply.raw, hangUp)
     // The client may have disconnected while the route prepared its response.
     if (request.raw.socket.destroyed) hangUp()
-    // nginx would hold the lines back (`e2e/api/proxy.soak.test.ts`). Docker's routes keep Docker's headers.
+    // nginx would otherwise buffer the stream (`e2e/api/proxy.soak.test.ts`). Docker's routes keep Docker's headers.
     if (request.url.startsWith('/skep/')) reply.raw.setHeader('X-Accel-Buffering', 'no')
     reply.raw.writeHead(200, { 'Content-Type': contentType })
     reply.raw.flushHeaders()

@@ -6,7 +6,7 @@ import { sendJson, sendNothing } from '../http/response.js'
 import { keyOperations as operations } from '../schema/keys.js'
 import { serve } from '../serve.js'
 
-/** Only managers need this code. */
+/** Loaded on first use, because only managers need this code. */
 const loadRotation = () => import('./rotation.js')
 
 /** The routes behind `skep keys`. */

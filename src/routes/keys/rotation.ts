@@ -1,3 +1,6 @@
+// The work behind the routes of `skep keys`. The client drives a rotation of the swarm's keys with one request for each
+// step (see `rotationSteps`).
+
 import { isDue } from '../../manager/control/keys.js'
 import { listStoredKeys, planNextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
@@ -25,7 +28,10 @@ export async function prepareStep(
     await part.prepareKeys?.(view, request, swarm.getCallee(swarm.status().nodeId ?? ''))
 }
 
-/** Takes one manager at a time, because each rewrites its whole database. */
+/**
+ * Has each manager replace the key that encrypts its database. The managers take turns, because each rewrites its whole
+ * database.
+ */
 async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
   for (const node of listNodesWithState(view)) {
     await swarm

@@ -47,7 +47,8 @@ export function registerLocalVolumeRoutes(app: FastifyInstance, context: RouteCo
     const { restriction } = access
     const shown = volumes
       .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
-      // Another stack may have created a granted volume, and options may hold a password.
+      // Hide two fields from a restricted user. `stackName` may name another stack, if the volume was granted to the
+      // user's stack. `options` may hold a password.
       .map((volume) => (restriction ? { ...volume, stackName: undefined, options: undefined } : volume))
     return sendJson(reply, { volumes: shown, warnings })
   })
@@ -109,7 +110,10 @@ export function registerLocalVolumeRoutes(app: FastifyInstance, context: RouteCo
   })
 }
 
-/** Finds a node like `findNode`. If a host has joined again, its hostname means the new node. */
+/**
+ * Finds a node like `findNode`. If a host has joined the swarm again, two nodes have its hostname, and this prefers the
+ * one that is ready.
+ */
 export function findReadyNode(view: View, ref: string): Node {
   const [node, ...others] = view.nodes
     .by('name', ref.toLowerCase())
@@ -118,8 +122,8 @@ export function findReadyNode(view: View, ref: string): Node {
 }
 
 /**
- * Asks a node for its copy's marker. @throws {SwarmError} Unavailable if it does not respond; NotFound if it has no
- * copy.
+ * Asks a node for the `DataMarker` on a volume's directory, which identifies the directory and its last use.
+ * @throws {SwarmError} Unavailable if the node does not respond; NotFound if it lacks the volume.
  */
 async function readMarker(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
   const [facts] = (await inspect(node, [volume])) ?? []

@@ -1,3 +1,6 @@
+// Builds the list for `skep volume ls`: one row for each volume on each node. It merges what the nodes report now with
+// the store's records (`LocalVolume`), each of which describes one node's files of a volume, called a copy.
+
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
@@ -140,7 +143,11 @@ function describeUse(view: View, volume: VolumeName, nodeId: string) {
   return { users, removedUsers, recorded, status, ...describeBackups(view, volume, copy?.users ?? []) }
 }
 
-/** @param replicas those that use the copy. An old copy has none, because their backups hold other files. */
+/**
+ * Describes the last backup of a copy.
+ * @param replicas the replicas that use the copy. An outdated copy has none, and so shows no backup: the backups hold
+ * the files of another node.
+ */
 function describeBackups(
   view: View,
   { source }: VolumeName,

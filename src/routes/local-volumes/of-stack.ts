@@ -1,4 +1,4 @@
-// Decides which volumes a stack's removal may delete. Pure.
+// Decides which volumes may be deleted when a stack is removed with its volumes. This file has no side effects.
 import { isNamedAfter } from '../../model/access/access.js'
 import { parseServiceName } from '../../model/volumes/local-volumes.js'
 import { listLiveReleases } from '../../model/services/releases.js'
@@ -24,7 +24,7 @@ export function listStackSpecs(view: View, stack: string): readonly WithName<Ser
 export interface VolumeOwner {
   readonly stack: string
   readonly specs: readonly WithName<ServiceSpec>[]
-  /** True for a deployer, who may delete only the volumes that are named after its stack. */
+  /** True for a user with the role `deploy`, who may delete only the volumes that are named after its stack. */
   readonly isConfined: boolean
 }
 

@@ -1,4 +1,5 @@
-// Deletes volumes on their nodes.
+// Deletes local volumes on their nodes, for `skep volume rm` and for the removal of a stack. Several nodes can have a
+// volume with the same name. Each node's volume is called a copy.
 import { mapLimit } from '../../env/map-limit.js'
 import { listCopies, findCopy } from '../../manager/data/copies.js'
 import { findActiveMove } from '../../manager/data/moves.js'
@@ -17,8 +18,8 @@ import { listMountingServices, type ListedVolume } from './of-stack.js'
 const volumesAtOnce = 4
 
 /**
- * Deletes a volume on one node or on all, and returns those copies.
- * @throws {SwarmError} NotFound; Aborted if a copy is in use; Unavailable if one is left.
+ * Deletes a volume on one node or on all, and returns the deleted copies.
+ * @throws {SwarmError} NotFound; Aborted if a copy is in use; Unavailable if a copy could not be deleted.
  */
 export async function removeVolume(
   access: RequestAccess,
@@ -47,7 +48,10 @@ export async function removeVolume(
   return { volumes, warnings: nodeId === undefined ? listed.warnings : [] }
 }
 
-/** @param allCopies the copies of this volume on all nodes. */
+/**
+ * Refuses to delete a copy that a container or a service may still need.
+ * @param allCopies the copies of this volume on all nodes.
+ */
 function mustBeUnused(view: View, copy: ListedVolume, allCopies: readonly ListedVolume[]): void {
   const { name, hostname, containers } = copy
   const refusal = errorWithRemedies('Aborted')
@@ -61,7 +65,8 @@ function mustBeUnused(view: View, copy: ListedVolume, allCopies: readonly Listed
   const usedCopies = allCopies.filter(({ users }) => users.length > 0)
   const chosenCopies = listCopies(view, parseVolumeName(name)).filter(isChosen)
   const dataNodeIds = new Set([...usedCopies, ...chosenCopies].map(({ nodeId }) => nodeId))
-  // With another driver, all nodes may show the same files.
+  // A copy is spare if the services' data is on other nodes. That holds only for the `local` driver, because with
+  // another driver all nodes may share the same files.
   const isSpare = ({ driver, nodeId }: ListedVolume) =>
     driver === 'local' && dataNodeIds.size > 0 && !dataNodeIds.has(nodeId)
   if (services.length === 0 || isSpare(copy)) return

@@ -32,8 +32,8 @@ export function connectRoutes(
   }
 
   /**
-   * Chooses the backing network that the container is on, or else the last one. A swarm network has several while its
-   * fallback bridge is still in use.
+   * Chooses the backing network that the container is on, or else the last one. A swarm network can have two: its
+   * overlay network, and a bridge that stood in for it while overlay networking did not work.
    */
   const chooseBackingNetwork = async (container: string | undefined, ids: readonly string[]) => {
     if (!container || ids.length === 1) return ids.at(-1)

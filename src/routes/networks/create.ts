@@ -26,8 +26,8 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
 
   serve(app, networkOperations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
     const spec = gateNetworkSpec(body, apiVersion)
-    // A deployer's request never reaches the engine. Its right to a name is checked first, so that it cannot probe
-    // names.
+    // The request of a user with the role `deploy` never reaches the engine. `control` checks first whether the user
+    // may use the name, so that the user cannot probe which names are taken.
     if (access.restriction !== undefined) {
       const { control } = await access.manager()
       const { id } = await control.createNetwork({ spec })

@@ -1,4 +1,5 @@
-// Tells users what will not work in a swarm without a data path.
+// Warns users if no node supports overlay networking, for example because skepd does not run as root. Containers on
+// different nodes then cannot reach each other, and ports in the routing mesh do not respond.
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { SwarmError } from '../../model/errors.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'

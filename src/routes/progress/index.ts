@@ -12,6 +12,7 @@ import { deploymentOperations, type ProgressReport } from '../schema/progress.js
 import { serve, type RequestOf } from '../serve.js'
 import { awaitOutcome, type WaitingRequest } from './wait.js'
 
+/** Loaded on first use, because only managers need this code. */
 const loadReaders = () => import('./read.js')
 
 /** Reads a deployment. If it has converged, also waits until the nodes route requests to its tasks. */
@@ -38,7 +39,10 @@ export function awaitDeployment(context: RouteContext, request: WaitingRequest, 
 type ProgressRequest = WaitingRequest & { readonly params: { readonly id: string } }
 type Readers = Awaited<ReturnType<typeof loadReaders>>
 
-/** Returns the report that `read` builds, with its log. If the request has `wait`, first waits for the outcome. */
+/**
+ * Returns the report that `read` builds, with the last log lines of a failed task. If the request has `wait`, first
+ * waits for the outcome.
+ */
 function awaitProgress<T extends ProgressReport>(
   context: RouteContext,
   request: ProgressRequest,

@@ -1,4 +1,6 @@
-// Describes a deployment, a stack or a service with its outcome. Only managers load this code.
+// Builds the progress reports for deployments, stacks and services. Each report starts from a verdict, which says
+// whether the tasks are up: `running`, `done` or `failed`. Its `outcome` also takes open problems and pending
+// certificates into account, so it can be `troubled` although the verdict is `done`. Only managers load this code.
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { isIngress } from '../../manager/allocator/port-space.js'
@@ -115,13 +117,16 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
 }
 
-/** Returns the verdict of the stack's open deployment while that affects its services, or else that of the worst one. */
+/**
+ * Returns the verdict of the stack's open deployment while it affects the services, or else the worst verdict among the
+ * services.
+ */
 function judgeStack({ view, clock }: CallerManager, name: string, services: readonly Service[]): Verdict {
   const attempt = findOpenDeployment(view, name)?.attempt
   if (attempt?.state === 'running') return attempt
   const isWaiting = (service: Service) => service.waitsFor !== undefined && !service.isStopped
   if (attempt?.isHalted && services.some(isWaiting)) return attempt
-  // The culprit comes first, because its failure pauses the other services.
+  // The service that has made the deployment fail comes first, because its failure pauses the other services.
   const culprits = services.filter((service) => getName(service) === attempt?.cause?.serviceName)
   return pickWorst([...culprits, ...services].map((service) => judgeService(view, service, clock.nowMs())))
 }
@@ -156,7 +161,8 @@ export async function addLog<T extends ProgressReport>(
 }
 
 /**
- * Limits the wait for routes, because a node that has lost its session gets no network tables, and must still respond.
+ * Limits the wait in `untilRouted`, because a node that has lost its session gets no network tables, and must still
+ * respond.
  */
 const routingTimeoutMs = 5000
 
@@ -182,6 +188,7 @@ export async function untilRouted(
 
 const getName = ({ spec }: Service) => spec.Name
 
+/** Reports whether the services' replicas serve, whichever release they run. Used after a start, restart or scaling. */
 function describeReplicaProgress(
   env: Env,
   manager: CallerManager,
@@ -239,8 +246,8 @@ function buildProgressReport(
 type Findings = Pick<ProgressReport, 'services' | 'problems'>
 
 /**
- * Decides the outcome of services that have all become stable. Pure.
- * @param watched their names. `services` may have others of the stack too.
+ * Decides the outcome of services that have all become stable. Has no side effects.
+ * @param watched the names of those services. `services` may also list other services of the stack.
  * @param mayBeStarting whether a slow start may still explain a problem.
  */
 export function conclude(

@@ -7,7 +7,9 @@ import { keepAlive } from '../http/response.js'
 import { defaultTimeoutSeconds } from '../schema/deployments.js'
 import type { DeploymentProgress, ProgressReport } from '../schema/progress.js'
 
-/** How often to read again without a commit of the stack, because time and changes of nodes affect the outcome too. */
+/**
+ * How often to check the outcome even if the stack has not changed, because time and the state of nodes affect it too.
+ */
 const recheckMs = 500
 /**
  * After each reading, a request pauses for a multiple of the time that it took. That limits its CPU use in a busy
@@ -64,7 +66,8 @@ export async function awaitOutcome<T extends Reading>(
     const reading = await read(manager)
     if (!isRunning(reading) || isLate()) return reading
 
-    // Start the heartbeats only after a successful reading, because the first one rules out an error status.
+    // Start the heartbeats only after a successful reading, because the first heartbeat commits the response to status
+    // 200.
     if (response !== undefined && !isKeptAlive) {
       keepAlive(env, response)
       isKeptAlive = true

@@ -53,7 +53,11 @@ const maxResponseBytes = 2 * megabytes
 const responseTimeoutMs = 30_000
 const createdExecShape = new Shape(Type.Object({ Id: Type.String({ pattern: '^[0-9a-f]{1,128}$' }) }))
 
-/** Gives a manager's API access to task containers on other nodes. That node sends each request to its engine. */
+/**
+ * Gives a manager's API access to task containers on other nodes. It forwards each request to the container's node,
+ * which passes it to its engine. A deployer is a user with the role `deploy`, who may reach only the containers of its
+ * own stacks.
+ */
 export class RemoteContainers {
   readonly #env: Env
   readonly #swarm: SwarmBackend
@@ -90,9 +94,10 @@ export class RemoteContainers {
     const { task } = container
     const stack = task.serviceAnnotations.labels[stackLabel]
     const action = `${verb === 'json' ? 'inspect' : verb} ${taskName(task)}`
-    // `describeRequest` has better words for a copy.
+    // For `docker cp`, leave the audit text to `describeRequest`, which words it better.
     if (verb !== 'archive') access.attempt = { action, ...(stack !== undefined && { stack }) }
-    // The agent must see this attach, because the task waits for it.
+    // An attach to the task of `skep run` must go through the agent even on this node, because that task starts only
+    // once its client has attached.
     const needsAgent = restriction !== undefined || (verb === 'attach' && isInteractive(task))
     if (!needsAgent && container.nodeId === this.#swarm.status().nodeId) return undefined
     return { access, container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
@@ -197,7 +202,9 @@ export class RemoteContainers {
     throw unreachable(call, new Error('it switched protocols unasked'))
   }
 
-  /** Checks and records a deployer's exec before it exists. Returns the JSON for the engine. */
+  /**
+   * Checks a deployer's exec, and writes its audit record, before the exec is created. Returns the JSON for the engine.
+   */
   async #admitExec({ access, container }: RemoteCall, json: string): Promise<string> {
     const { caller, attempt, restriction } = access
     if (restriction === undefined) return json
@@ -255,7 +262,10 @@ function buildEngineCall(verb: string) {
   return verb === 'archive' ? engineCalls.copy : engineCalls.request
 }
 
-/** A call destroys its input when it ends. The client must still get the response, so the rest of its body is discarded. */
+/**
+ * Wraps the request's body for a call to a node. A call destroys its input when it ends, but the client must still get
+ * the response. So the request itself stays open, and the rest of its body is discarded.
+ */
 function getInput(request: IncomingMessage): Readable {
   return request.pipe(new PassThrough()).once('close', () => request.resume())
 }

@@ -11,8 +11,9 @@ export interface RemoteExec {
 }
 
 /**
- * The execs that this manager has created through calls to nodes. Each deployer has its own list, so that it cannot push
- * out those of others. `user` is the fingerprint of a deployer's key, or undefined for all administrators.
+ * The execs that this manager has created through calls to nodes. Each deployer (a user with the role `deploy`) has its
+ * own list, so that it cannot evict the execs of other users. `user` is the fingerprint of a deployer's key, or
+ * undefined for all administrators.
  */
 export class RemoteExecs {
   readonly #byUser = new Map<string | undefined, Map<string, RemoteExec>>()
@@ -40,7 +41,10 @@ export class RemoteExecs {
   }
 }
 
-/** The options of an exec that give its process nothing that the container lacks, in lower case. */
+/**
+ * The exec options that a deployer may set, in lower case. None gives the process more privileges than the container
+ * has.
+ */
 const harmlessExecOptions = new Set(
   'attachstderr attachstdin attachstdout cmd consolesize container detach detachkeys env tty user workingdir'.split(
     ' ',

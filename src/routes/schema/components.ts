@@ -35,6 +35,7 @@ export function hoistComponents<T extends object>(document: T): T {
   return { ...walked, components: { ...walked.components, schemas: hoist.components() } }
 }
 
+/** Copies an OpenAPI document, and collects the named schemas that it finds on the way. */
 class Hoist {
   readonly #components = new Map<string, unknown>()
 

@@ -1,3 +1,5 @@
+// Converts a route's `Operation` to its entry in the OpenAPI document, including the errors that it can return.
+
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import { mapValues } from '../../env/own.js'
@@ -115,7 +117,7 @@ function getTag(id: string): string {
   return tag.name
 }
 
-/** What `{id}` means after each of these paths. After any other, it names an object of the swarm. */
+/** The description of `{id}` after each of these paths. After any other path, it names an object of the swarm. */
 const idTexts: Readonly<Record<string, string>> = {
   '/containers': 'ID or name of the container, or the beginning of its ID.',
   '/exec': 'ID of the command, as `ContainerExec` returned it.',

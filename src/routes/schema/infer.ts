@@ -1,13 +1,15 @@
 import type { TSchema } from 'typebox'
 import type { Spec } from '../../model/spec/schema.js'
 
-// The types that handlers and clients infer from the definition of a route, `O`.
+// Derives the types of a route's parameters, query, body and response from its definition, which is the type parameter
+// `O` throughout. Handlers and clients both use these types, so the compiler keeps them in agreement.
 
+/** The names of a path's parameters: `'id'` for `GET /nodes/{id}`. */
 type NamesIn<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name | NamesIn<Rest> : never
 type ValueOf<S> = S extends TSchema ? Spec<S> : never
 type Declared<O> = O extends { readonly query: infer Query } ? Query : object
 type RequiredIn<O> = O extends { readonly required: readonly (infer Name)[] } ? Name : never
-/** The flags and lists, which have a value even if the request lacks them. */
+/** The names of the boolean and list parameters, which have a value even if the request lacks them. */
 type DefaultedIn<Query> = {
   [Name in keyof Query]: ValueOf<Query[Name]> extends boolean | readonly string[] ? Name : never
 }[keyof Query]
@@ -43,7 +45,10 @@ export type Sendable<T> = T extends object
   ? { readonly [K in keyof T]: Sendable<T[K]> | (undefined extends T[K] ? undefined : never) }
   : T
 
-/** The names of the members, at any depth, that `T` has and `Known` lacks. The compiler finds them only in literals. */
+/**
+ * The names of the members, at any depth, that `T` has and `Known` lacks. TypeScript's own check for excess properties
+ * works only on object literals.
+ */
 export type ExtraMembers<T, Known> = unknown extends Known
   ? never
   : [keyof Known] extends [never]

@@ -4,7 +4,9 @@ import { text } from '../../model/spec/schema.js'
 import { isOwnPath, splitRoute, type RouteName } from './route-name.js'
 import type { Tag } from './tags.js'
 
-/** `discover` is the role of a task's discovery socket. */
+/**
+ * `discover` is the role of a task with `skep.api=discover`, whose Docker socket serves only a few read-only routes.
+ */
 export type ApiRole = 'discover' | (typeof userRoles)[number]
 
 /** Everything that the server must know about a route. An `Operation` adds the schemas. */
@@ -28,7 +30,9 @@ export interface RouteDefinition {
   readonly takesArchive?: true
 }
 
-/** What a release promises about an operation below `/skep`. See docs/reference/api-conventions.md. */
+/**
+ * The compatibility that later releases promise for an operation below `/skep`. See docs/reference/api-conventions.md.
+ */
 export type Stability = 'stable' | 'experimental' | 'internal'
 
 /** A route of the OpenAPI document. Its handler and its clients take their types from it. */

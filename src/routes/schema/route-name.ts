@@ -16,7 +16,10 @@ export function pathPattern(route: RouteName, parameter = '[^/]+'): RegExp {
 /** Whether a path is Skep's own. The others are Docker's, and keep its lenient decoding and its errors. */
 export const isOwnPath = (path: string): boolean => path.startsWith('/skep/')
 
-/** Returns the path and query of a request. It leaves out undefined, repeats the name for a list, and sends an object as JSON. */
+/**
+ * Returns the path and query of a request. It leaves out undefined parameters, repeats the name for a list, and sends
+ * an object as JSON.
+ */
 export function buildUrl(route: RouteName, request: { readonly query?: object } = {}): string {
   const params = new Map<string, unknown>(Object.entries(request))
   const [, pattern] = splitRoute(route)

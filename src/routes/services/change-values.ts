@@ -1,11 +1,12 @@
-// Writes the values of a spec as a Compose file would. The dashboard bundles this file, so it must not import Node's modules.
+// Formats the old and the new value of a changed field for plans and histories, in the notation of a Compose file, such
+// as `8080:80` for a port. The dashboard bundles this file, so it must not import Node's modules.
 import { formatDuration } from '../../model/text/duration.js'
 import { formatBytes } from '../../model/text/units.js'
 import type { SpecChange } from '../schema/types.js'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** A longer list shows only the items that differ. */
+/** A list whose text has more characters than this shows only the items that differ. */
 const longestList = 60
 
 /** Returns the old and the new value of a change. Each is undefined if the spec lacks the field. */
@@ -26,7 +27,10 @@ export function changeValues(change: SpecChange): readonly (string | undefined)[
   return [oldItems && joinWithout(oldItems, common), newItems && joinWithout(newItems, common)]
 }
 
-/** Whether a change only adds or removes a section without fields, such as `Placement: {}`. An empty mode has a meaning. */
+/**
+ * Whether a change only adds or removes a section without fields, such as `Placement: {}`. `Mode` is an exception,
+ * because `Global: {}` has a meaning.
+ */
 export function isEmptyChange({ path, before, after }: SpecChange): boolean {
   return !path.startsWith('Mode.') && JSON.stringify(before ?? after) === '{}'
 }
@@ -42,7 +46,10 @@ function joinWithout(items: readonly string[], leftOut: ReadonlySet<string>): st
   return shown.join(', ')
 }
 
-/** Tells two images with the same tag apart by their releases, or else by the beginnings of their digests. */
+/**
+ * Formats the old and the new image. If they have the same tag, tells them apart by the deployments that they come
+ * from, or else by the beginnings of their digests.
+ */
 function imageTexts(
   before: string,
   after: string,

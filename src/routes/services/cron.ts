@@ -7,7 +7,7 @@ import { sendJson } from '../http/response.js'
 import { cronOperations as operations, type CronState } from '../schema/cron.js'
 import { serve } from '../serve.js'
 
-/** The route behind `skep run`. */
+/** The route with which `skep run` starts a job now. */
 export function runRoute(app: FastifyInstance): void {
   serve(app, operations.run, async ({ access, params, query }, reply) => {
     const { replace } = query
@@ -18,7 +18,10 @@ export function runRoute(app: FastifyInstance): void {
   })
 }
 
-/** Describes a cron job for `/skep/v1/status`. Undefined for other services, and while it is stopped. @param nowMs Unix time. */
+/**
+ * Describes a cron job for `/skep/v1/status`. Returns undefined for other services, and for a stopped job.
+ * @param nowMs Unix time.
+ */
 export function describeCronState({ spec, cron, isStopped }: Service, nowMs: number): CronState | undefined {
   const rules = cron && parseCronRules(spec.Labels)
   if (cron === undefined || rules === undefined || isStopped) return undefined

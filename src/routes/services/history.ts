@@ -74,7 +74,10 @@ interface RevisionEntry {
   readonly changes: readonly SpecChange[] | null
 }
 
-/** Yields the current spec and all former specs of a service, newest first. Each one costs a comparison. */
+/**
+ * Yields the current spec and all former specs of a service, newest first. It is a generator, because each entry needs
+ * a comparison of two specs, and some callers want only the first.
+ */
 export function* revisionEntries(view: View, service: Service): Generator<RevisionEntry, void> {
   const former = listRevisions(view, service.id)
   const current = { ...currentRevision(view, service), spec: service.spec }

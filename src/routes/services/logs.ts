@@ -103,7 +103,10 @@ function absenceNotice(env: Env, view: View, location: TaskLocation): TaskLogMes
   }
 }
 
-/** Nodes send log times as 64-bit nanoseconds, which end in the year 2262. A later position would end their session. */
+/**
+ * Nodes send log times as 64-bit nanoseconds, which end in the year 2262. A later `since` could not be encoded, and
+ * would end the node's session.
+ */
 const latestSinceMs = 9.2e12
 
 function logOptions(query: LogQuery): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail'> {

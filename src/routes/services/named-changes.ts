@@ -1,3 +1,5 @@
+// Compares two service specs field by field, for plans and histories.
+
 import { isDeepStrictEqual } from 'node:util'
 import { listDeployments } from '../../manager/policy/deployments.js'
 import { hidden } from '../../model/access/visibility.js'
@@ -16,7 +18,7 @@ export interface PlannedRelease {
 
 const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
 
-/** Like `listSpecChanges`, but gives networks their names, and says which release each image comes from. */
+/** Like `listSpecChanges`, but gives networks their names, and says which deployment each image comes from. */
 export function listNamedChanges(
   view: View,
   before: ServiceSpec,
@@ -92,6 +94,7 @@ export function listSpecChanges(before: ServiceSpec, after: ServiceSpec): readon
   return changes
 }
 
+/** A value in a spec. `shown` hides a secret value, so the comparison uses the text in `compared`. */
 interface Leaf {
   readonly compared: string
   readonly shown: unknown

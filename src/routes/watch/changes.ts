@@ -70,7 +70,10 @@ export async function* changeLines(
     change.notify()
   }
   const isFailing = (name: string) => readStack(manager, name)?.state === 'failing'
-  /** These stacks can recover without a commit, once their tasks have stayed up. */
+  /**
+   * The stacks that the client has seen as `failing`. They are checked again after each wait, because a stack recovers
+   * without any commit once its tasks have stayed up for long enough.
+   */
   const failing = new Set(listStackNames(manager.view).filter(isFailing))
   const encode = (changed: Changed) => {
     if (changed.table === 'stacks' && isFailing(changed.id)) failing.add(changed.id)

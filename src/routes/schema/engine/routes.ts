@@ -2,8 +2,9 @@ import type { Operation, RouteDefinition } from '../operation.js'
 import { int } from '../../../model/spec/schema.js'
 
 /**
- * The engine's routes that Skep modifies, opens to deployers or upgrades. The other files of this directory add their
- * schemas, which only the OpenAPI document loads.
+ * The engine's routes that need a definition of their own, because Skep modifies them, opens them to users with the
+ * role `deploy`, or lets a client hijack their connection. The other files of this directory add their schemas, which
+ * only the OpenAPI document loads.
  */
 export const relayedRoutes = {
   listContainers: { route: 'GET /containers/json', role: 'admin' },
