@@ -15,7 +15,7 @@ export interface Host {
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
   /**
-   * Finds the host's lasting faults, which the node reports by itself (see `Doctor.findConditions`). Absent on a
+   * Finds the host's faults that affect services, for the agent's reports (see `Doctor.findConditions`). Absent on a
    * simulated host, like `findTakenPorts`.
    */
   readonly findConditions?: () => Promise<readonly NodeCondition[]>
