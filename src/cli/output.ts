@@ -1,12 +1,9 @@
+// All output of `skep` passes through this file. Much of that text comes from other users, workers or containers, so
+// control characters are printed as escapes and cannot manipulate the terminal. Line breaks in such text are already
+// replaced by `DaemonClient.json`. On a terminal, this file also wraps long lines.
 import { errorText } from '../model/errors.js'
 import { escapedLines } from '../model/text/printable.js'
 import { fitToWidth } from './wrap.js'
-
-/**
- * All output of `skep` passes through this file. Users, workers and containers choose many of its texts, so it shows
- * control characters as escapes. `DaemonClient.json` marks the line breaks that must not start a line. On a terminal,
- * it also wraps long lines.
- */
 
 /** The parts of a terminal's stream that matter here. */
 export interface Output {
@@ -24,6 +21,7 @@ export interface Span {
   readonly style?: keyof typeof styles | undefined
 }
 
+/** Each stream's original `write`, which does not escape. */
 const exactWrites = new WeakMap<Output, unknown>()
 const edits = new WeakMap<Output, (text: string) => string>()
 let eraseProgress: (() => void) | undefined
@@ -45,8 +43,8 @@ export function escapeOutput(): void {
 }
 
 /**
- * Makes a live display the only one on the screen.
- * @param erase runs before any other output, which the display's next drawing would otherwise erase.
+ * Registers a progress display that redraws itself in place, and erases the previous one.
+ * @param erase removes the display. It runs before any other output, which the next redraw would otherwise overwrite.
  */
 export function takeScreen(erase: () => void): void {
   if (eraseProgress !== erase) eraseProgress?.()
@@ -106,7 +104,10 @@ export async function withStdoutOnStderr(action: () => Promise<void>): Promise<v
   }
 }
 
-/** Returns a view of the stream that writes every byte as it is. The architecture test lists its callers. */
+/**
+ * Returns a view of the stream that writes every byte as it is. It bypasses the escaping, so the architecture test
+ * allows only a fixed list of callers.
+ */
 export function unescaped<T extends Output>(stream: T): T {
   const write = exactWrites.get(stream)
   return write === undefined ? stream : (Object.create(stream, { write: { value: write } }) as T)

@@ -1,3 +1,5 @@
+// Builds the `skep` command from its subcommands. Each subcommand is imported only when it is needed, to keep the start
+// fast. Optional features (`src/features`) add further ones.
 import { Command, type CommandUnknownOpts } from 'commander'
 import { packageVersion } from '../env/package-version.js'
 import { addProjectFlags } from './compose/flags.js'
@@ -7,7 +9,7 @@ import { fullName, helpStyle, shortHelp } from './help.js'
 import { splitLine } from './split-line.js'
 import { addTargetChoice } from './target.js'
 
-/** The subcommands of the core, by name. */
+/** The built-in subcommands, by name. */
 const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<CommandUnknownOpts>>([
   ['audit', async () => (await import('./users/audit.js')).auditCommand],
   ['build', async () => (await import('./project/images.js')).buildCommand],
@@ -127,7 +129,7 @@ export async function loadProgram(
     const parent = program.commands.find((command) => path.startsWith(`${command.name()} `)) ?? program
     const [heading] = helpGroups.find(([, names]) => names.includes(path)) ?? []
     if (heading !== undefined) command.helpGroup(heading)
-    // The commands are constants of their modules, so an earlier call may already have added this one.
+    // Commands are module-level objects, so an earlier call may already have added this one.
     if (!parent.commands.includes(command)) parent.addCommand(command)
   }
 

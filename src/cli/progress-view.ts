@@ -1,3 +1,5 @@
+// Progress output for the CLI: spinners, result marks, and lines that a terminal redraws in place. In a pipe or a CI
+// log, the same calls print plain lines instead.
 import { isDeepStrictEqual } from 'node:util'
 import { escapedLine, escapedLines } from '../model/text/printable.js'
 import { isLive, redraw, takeScreen, type Output, type Span, getTerminalWidth } from './output.js'
@@ -36,7 +38,10 @@ export function announce(output: Output, result: keyof typeof marks, ...spans: r
 
 export const plainText = (spans: readonly Span[]): string => spans.map(({ text }) => text).join('')
 
-/** Shows the progress of long work. A terminal gets the lines redrawn in place, and any other output only their changes. */
+/**
+ * Shows the progress of a long operation. On a terminal it redraws the lines in place. Otherwise it prints only the
+ * lines that have changed.
+ */
 export class ProgressView {
   readonly #output: Output
   readonly isLive: boolean

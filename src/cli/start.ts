@@ -1,5 +1,6 @@
-// The file that users run as `skep`. Node.js parses all of a file before it runs any, which for the whole CLI takes
-// longer than `skep ps` itself. So the daily commands also have smaller bundles of `cli-main.ts`, and this picks one.
+// The file that users run as `skep`. Node.js parses a whole file before running it, and parsing the full CLI takes
+// longer than `skep ps` itself. So the build also makes smaller bundles of `cli-main.ts` for the most common commands
+// (see `bundles.json`), and this file imports the right one.
 import bundles from './bundles.json' with { type: 'json' }
 import { splitLine } from './split-line.js'
 

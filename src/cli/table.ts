@@ -4,7 +4,8 @@ import { alignColumns } from './wrap.js'
 
 /**
  * Formats rows as the lines of a table, which must be printed in one write. For a terminal, the cells are only
- * separated by tabs, because `output.ts` aligns them after its edits, within the terminal's width.
+ * separated by tabs, and `output.ts` aligns them later. It may first add flags to commands in the cells, and it then
+ * fits the columns to the terminal's width.
  */
 export function formatTable(cells: readonly (readonly string[])[]): readonly string[] {
   const rows = cells.map((row) => row.map(escapedLine))

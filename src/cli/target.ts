@@ -1,3 +1,6 @@
+// Chooses a command's daemon (its "target") once, before the command runs. The command and the processes that it starts
+// then use the same swarm, even if the user runs `docker context use` meanwhile. Where necessary, this file also adds
+// `--context` or `-H` to the commands that the output suggests, so that they reach that swarm too.
 import { parseArgs } from 'node:util'
 import { Option, type CommandUnknownOpts, type OptionValues } from 'commander'
 import type { DaemonEndpoint } from '../client/connection.js'
@@ -8,11 +11,6 @@ import { aimed, type TargetFlags } from '../model/problems/aimed-commands.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
 import { editOutput } from './output.js'
-
-/**
- * Chooses a command's daemon once, before the command runs. The command, the processes that it starts and the commands
- * that it suggests then all use the same swarm, even if the user runs `docker context use` meanwhile.
- */
 
 export interface TargetOptions {
   readonly host?: string | undefined
@@ -77,7 +75,7 @@ export function addTargetChoice(command: CommandUnknownOpts): void {
   })
 }
 
-/** Makes a daemon the one of this command. @throws {Error} as `findEndpoint`. */
+/** Sets the daemon that this command uses. @throws {Error} as `findEndpoint`. */
 export function useTarget(options: TargetOptions & { readonly format?: string }): Target {
   const hasFlag = options.host !== undefined || options.context !== undefined
   const needs = hasFlag ? { docker: true, skep: true } : needsFlags(process.env)
@@ -100,7 +98,10 @@ export function useNewContext(name: string, format: string): void {
   aimOutput(format)
 }
 
-/** Like `useTarget`, for a command line that is wrong or unfinished. Returns false if it leads to no daemon. */
+/**
+ * Like `useTarget`, for a command line that is invalid or incomplete, as during shell completion. Returns false if it
+ * leads to no daemon.
+ */
 export function tryUseTarget(args: readonly string[]): boolean {
   const options = { host: { type: 'string', short: 'H' }, context: { type: 'string' } } as const
   const { values } = parseArgs({ args: [...args], options, strict: false })
@@ -122,19 +123,22 @@ function onlyReads(name: string, { acknowledge, rm }: OptionValues, args: readon
   if (name === 'status') return acknowledge === undefined
   if (name === 'label') return [rm, args].flat().length === 0
   if (name === 'grant') return [rm, args.slice(1)].flat().length === 0
-  // A script gets only the output of its own command, as with `docker exec`.
+  // Do not print the swarm's name to a script, which expects only its command's output, as with `docker exec`.
   if (name === 'exec') return !process.stderr.isTTY
   return readers.test(name)
 }
 
 let currentFlags = (): TargetFlags => ({ docker: [], skep: [] })
 
-/** Returns the flags that lead to this command's swarm from the user's shell. */
+/** Returns the flags that a `docker` or `skep` command in the user's shell needs to reach this command's swarm. */
 export const targetFlags = (): TargetFlags => currentFlags()
 
 let leadingFlags: readonly string[] = []
 
-/** Repeats flags such as `-p staging` in remedies, which would otherwise act on another project. */
+/**
+ * Adds flags such as `-p staging` to the commands that the output suggests. Without them, those would act on another
+ * project.
+ */
 export function repeatInRemedies(flags: readonly string[]): void {
   leadingFlags = flags
 }

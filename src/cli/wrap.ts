@@ -1,4 +1,5 @@
-/** Fits text to the width of a terminal, which would otherwise break lines inside words. */
+// Wraps text and aligns tables to the width of a terminal, which would otherwise break lines inside words. It never
+// breaks a shell command, because users copy those. A "line" is input text, and a "row" is one line on the screen.
 
 /** The characters of a line from `start` up to `end`. */
 interface Range {
@@ -52,7 +53,7 @@ function measureWord(text: string): number {
   return space < 0 ? text.length : space
 }
 
-/** Text that would get fewer columns than this continues further left. */
+/** The minimum width left for wrapped text. An indent that would leave less is not used. */
 const narrowestText = 24
 
 /** Returns the indent of a line's continuation rows. @param plain the indent if the line has no indent or bullet. */

@@ -1,3 +1,6 @@
+// Plans `skep host add`: from the facts about each host and the swarm, it decides what to install, which host creates
+// or joins the swarm, and which ones become managers. It does no I/O. `add.ts` runs the steps. A "destination" is a
+// host's SSH address, such as `admin@203.0.113.1`.
 import { isIP } from 'node:net'
 import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
@@ -50,21 +53,24 @@ export interface AddInput {
   /** The address of a new swarm's first host. */
   readonly advertiseAddr: string | undefined
   readonly onlyWorkers: boolean
-  /** Set while a lost swarm must still be rebuilt. `nodes` then lacks the lost ones. */
+  /**
+   * Set with `--restore`, as long as the rebuild of the lost swarm from its backups is unfinished. `nodes` then omits
+   * the lost nodes.
+   */
   readonly rebuild?: { readonly source: TargetAccess; readonly context: string }
 }
 
-/** Whether an interrupted run has left the host trying to reach a manager. */
+/** Whether an interrupted run has left the host in the middle of a join, still trying to reach a manager. */
 const isStuck = ({ state, nodeId }: HostInventory) => state === 'pending' && nodeId === ''
 const isNode = (host: HostInventory) => host.state !== '' && host.state !== 'inactive' && !isStuck(host)
 const isInDockerSwarm = (host: HostInventory) =>
   !isNode(host) && !['inactive', 'missing', ''].includes(host.engine)
 
-/** The input, with the part that each host plays in this run. */
+/** The input, plus the role of each host in this run. */
 interface Situation extends AddInput {
   /** The hosts that are in no swarm yet. */
   readonly newcomers: readonly HostInventory[]
-  /** The host that starts or restores the swarm, if there is none. */
+  /** The host that starts or restores the swarm, if no swarm exists yet. */
   readonly founder: HostInventory | undefined
   /** The newcomers except the founder. */
   readonly joiners: readonly HostInventory[]
@@ -250,14 +256,18 @@ function listNotes(situation: Situation, managers: number): string[] {
   return notes
 }
 
-/** Labels the nodes that have joined without their labels, and applies `--worker` to those that have them. */
+/**
+ * Plans the labels `skep.ssh` and `skep.promote` for the nodes that lack them, for example after an interrupted run.
+ * With `--worker`, it also relabels the named workers so that they are never promoted.
+ */
 function planLabels({ hosts, nodes, newContext, onlyWorkers }: AddInput): readonly AddStep[] {
   const steps: AddStep[] = []
   for (const [index, { destination, nodeId }] of hosts.entries()) {
     const node = nodes.find(({ id }) => id === nodeId)
     if (node === undefined) continue
-    // Do not trust a host that claims to be a manager: with the label, it would get the unlock key in an upgrade. The
-    // exception is the first host of a new context, which is the source of the list of nodes anyway.
+    // Do not trust a host that claims to be a manager: `skep host upgrade` sends the swarm's unlock key to the address
+    // in a manager's `skep.ssh` label. The exception is the first host of a new context, which is the source of the
+    // list of nodes anyway.
     const isTrusted = node.role === 'worker' || (index === 0 && newContext !== undefined)
     const needsLabel = node.promotion === undefined || (onlyWorkers && isSpare(withoutRefusal(node)))
     if (isTrusted && needsLabel)
@@ -292,7 +302,10 @@ function willBeSpare(node: NodeInventory): boolean {
   return isSpare(withoutRefusal(node))
 }
 
-/** Gives a named host another try, because the cause of a refusal, such as a closed port, may be gone. */
+/**
+ * Forgets that the swarm has refused to promote a node. A host that the user names gets another try, because the cause,
+ * such as a closed port, may be gone.
+ */
 function withoutRefusal(node: NodeInventory): NodeInventory {
   return node.promotion === 'refused' ? { ...node, promotion: 'auto' } : node
 }

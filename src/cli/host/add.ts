@@ -30,7 +30,9 @@ import {
 
 type AddOptions = PlanOptions &
   Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'isEncrypted' | 'rebuild'> & {
-    /** The backups of a lost swarm, and the context that will reach it. */
+    /**
+     * For `--restore`: where the backups of the lost swarm are, and the Docker context that will reach the rebuilt one.
+     */
     readonly restore?: AddInput['rebuild']
   }
 
@@ -137,7 +139,7 @@ export class HostAdder {
     let nodes = this.#manager === undefined ? [] : (await examineSwarm(this.#manager)).nodes
     for (const destination of destinations) {
       const host = await examineHost(sshHost(destination), findManagerIp({ ...this.#options, hosts, nodes }))
-      // An interrupted run, or a colleague, has started the swarm.
+      // If the first host is already a manager, use its swarm. An interrupted run or a colleague may have created it.
       if (hosts.length === 0 && host.isManager === 'true') this.#manager ??= sshHost(destination).api
       const isUnlisted = host.nodeId !== '' && !nodes.some(({ id }) => id === host.nodeId)
       if (this.#manager !== undefined && isUnlisted) nodes = (await examineSwarm(this.#manager)).nodes
@@ -186,7 +188,10 @@ export class HostAdder {
     }
   }
 
-  /** Undoes a promotion if the swarm has refused the third manager. */
+  /**
+   * Demotes a node that this run has promoted, if the swarm has refused the third manager. Two managers are less
+   * reliable than one, because the quorum then needs both.
+   */
   async #avoidTwoManagers(manager: DaemonClient): Promise<void> {
     const node = chooseDemoted((await examineSwarm(manager)).nodes, this.#promotedIds)
     if (node === undefined) return
@@ -265,7 +270,10 @@ async function initSwarm(
   }
 }
 
-/** Retries once after a failure that follows a join, because a new node may lose its first WireGuard handshake. */
+/**
+ * Runs the checks of `skep doctor --all`. If they fail right after a join, retries once, because a new node may lose
+ * its first WireGuard handshake.
+ */
 async function runDoctor(manager: DaemonClient, hasJoined: boolean) {
   const examine = () => call(manager, 'GET /skep/v1/doctor', { query: { all: true } })
   const first = await examine()

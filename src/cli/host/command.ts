@@ -88,7 +88,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
       const newContext = context === undefined || hasContext(context, process.env) ? undefined : context
       if (newContext !== undefined && !/^[a-z\d][\w.+-]+$/i.test(newContext))
         throw new Error(`"${newContext}" is no valid name for a context: use one such as staging`)
-      // Like a new context, that of a lost swarm reaches no daemon yet.
+      // Do not connect through a new context or that of a lost swarm, because neither reaches a daemon yet.
       const awaited = restore?.context ?? newContext
       if (awaited !== undefined) useNewContext(awaited, options.format)
       const target = awaited === undefined ? useTarget({ ...options, host, context }) : undefined
@@ -157,7 +157,7 @@ If some data cannot move, the node stays. The command deletes no volume. A secon
   return hostCommand
 }
 
-/** Reads the files of `--restore`, before any host changes. @throws {Error} if a flag or a file does not fit. */
+/** Reads the files of `--restore`, before any host changes. @throws {Error} if a flag or a file is invalid. */
 function readRestoreFiles(
   flags: TargetOptions & Partial<Record<'restore' | 'keyFile' | 'credentials' | 'format', string>>,
 ): { readonly source: TargetAccess; readonly context: string } | undefined {
@@ -172,6 +172,7 @@ function readRestoreFiles(
   // The JSON of the plan would contain the backup key.
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
+  // Called only to validate the URL and the credentials.
   toEnvironment({ url, credentials })
   const context = flags.context ?? chooseContext(process.env) ?? defaultContext
   return { source: { url, credentials, key: readKeyFile(keyFile) }, context }

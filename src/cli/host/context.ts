@@ -1,3 +1,5 @@
+// Maintains the Docker context through which this machine reaches a swarm over SSH. `skep host` records the swarm's
+// managers in it, so that `skep` can fail over to another one.
 import { DaemonClient } from '../../client/daemon-client.js'
 import { readContextHosts, writeContextHosts } from '../../client/contexts.js'
 import { endpointOfContext } from '../../client/endpoint.js'

@@ -1,3 +1,5 @@
+// Examines a host over SSH for the `skep host` commands. Shell scripts print facts such as the package format and the
+// swarm state, and this file parses them into a `HostInventory`.
 import { Type, type Static } from 'typebox'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../../model/services/docker-socket.js'
 import { errorText } from '../../model/errors.js'
@@ -6,7 +8,10 @@ import { shell } from '../../model/text/shell.js'
 import { sshHost, type SshHost } from './ssh-host.js'
 import type { NodeInventory } from './swarm.js'
 
-/** Each step holds this lock on its host. A step keeps running there if `skep` is interrupted, so the next run waits. */
+/**
+ * Each installation step holds this lock on its host. A step keeps running there if `skep` is interrupted, and the lock
+ * makes the next run wait for it.
+ */
 export const changeLock = '/run/skep-host.lock'
 
 const matching = (pattern: string) => Type.String({ pattern: `^(${pattern})$`, maxLength: 253 })
@@ -29,7 +34,10 @@ const factsShape = new Shape(
     release: matching('[\\w.+-]*'),
     /** The state of Docker's own swarm mode. Empty if an engine is installed, but does not respond. */
     engine: Type.Enum([...swarmStates, 'missing', '']),
-    /** Whether skepd serves Docker's socket. `free`: not yet, but a switch would stop no container. */
+    /**
+     * Whether skepd serves Docker's socket. `free`: not yet, but no container runs, so Docker can safely be restarted
+     * to make the switch.
+     */
     socket: Type.Enum(['on', 'free', 'off']),
     /** The state of skepd in its swarm. Empty if it does not respond. */
     state: Type.Enum([...swarmStates, '']),

@@ -1,3 +1,5 @@
+// The part of `skep host upgrade` that updates the images which Skep runs by itself: Traefik for the proxy, and restic
+// for backups. Each feature that has such an image provides a `PlanImage`.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { followedImage, isFollowed, type SystemImage } from '../../model/images/system-images.js'
 import { askRegistry } from '../../deploy/registry.js'
@@ -27,6 +29,7 @@ export interface UpgradeOptions extends PlanOptions {
   readonly imagePlanners: readonly PlanImage[]
 }
 
+/** Shown in the plan's HOST column, because these steps change the swarm and not one host. */
 const destination = '(swarm)'
 
 /** Decides how to update the images that Skep runs by itself. */

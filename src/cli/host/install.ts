@@ -1,3 +1,5 @@
+// The shell scripts with which `skep host add` and `skep host upgrade` install Docker, WireGuard and Skep on a host,
+// over SSH.
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -83,8 +85,9 @@ export async function joinGroups(host: SshHost, user: string): Promise<void> {
 }
 
 /**
- * Sends a script's output to a file, so that a lost connection cannot end it halfway. After a failure, prints the end.
- * Only root can open the lock, because any reader could hold it.
+ * Wraps a script so that it holds `changeLock` and writes its output to a file. A lost SSH connection then cannot end
+ * it halfway. After a failure, the wrapper prints the end of the output. Only root can open the lock file, because any
+ * user who can read it could hold the lock.
  */
 const quietly = (script: string) => `(umask 077; : >>${changeLock})
 exec 9<${changeLock}
@@ -96,7 +99,9 @@ trap '[ $? = 0 ] || tail -n 15 $log >&2; rm $log' EXIT
 /** The image that builds the package. Its C library is old enough for Debian 12 and newer. */
 export const buildImage = 'node:22-bookworm'
 
-/** Returns the last commit of a Git clone as a `tar.gz`. Files that Git does not know may be secret, and stay here. */
+/**
+ * Returns the last commit of a Git clone as a `tar.gz`. Untracked files are left out, because they may contain secrets.
+ */
 async function packSource(directory: string): Promise<Buffer> {
   const options = { cwd: directory, encoding: 'buffer', maxBuffer: Infinity } as const
   return (await promisify(execFile)('git', ['archive', '--format=tar.gz', 'HEAD'], options)).stdout

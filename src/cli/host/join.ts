@@ -16,7 +16,8 @@ const joinShape = new Shape(
 )
 
 /**
- * Lets a host join as a worker. skepd stops waiting for a join after some seconds, which a slow host may exceed.
+ * Joins a host to the swarm as a worker. The join request times out after a few seconds while the join itself
+ * continues, so for a slow host this function keeps polling.
  * @param others the swarm's nodes so far.
  * @throws {Error} if the join fails. The host has then stopped trying, so that it cannot join when nobody expects it.
  */

@@ -1,3 +1,5 @@
+// Finds the `.deb` and `.rpm` files of Skep that `skep host` can upload and install, and chooses the right one for a
+// host.
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { packageDirectory, packageVersion } from '../../env/package-version.js'
@@ -11,7 +13,10 @@ export interface PackageFile extends Pick<HostInventory, 'format' | 'architectur
   readonly source?: string
 }
 
-/** Each host keeps the package that it was installed from here, so that a manager can install the next host from it. */
+/**
+ * The directory in which each host keeps the package that it was installed from, so that `skep host add` on that host
+ * can install the next one.
+ */
 export const packageCache = '/var/cache/skep'
 
 export const packageRemedy =

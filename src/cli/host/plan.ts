@@ -1,7 +1,10 @@
+// Each `skep host` command first computes a plan, shows it, and asks for confirmation. This file has the types of a
+// plan, and that shared dialog.
 import { confirm } from '../ask.js'
 import { formatTable } from '../table.js'
 
 export interface SshStep {
+  /** The SSH address of the host that the step changes, such as `admin@203.0.113.1`. */
   readonly destination: string
   /** Describes the step in the plan and in the progress lines. */
   readonly text: string
@@ -25,7 +28,7 @@ export interface PlanOptions {
 export const getPrinter = ({ format }: PlanOptions) => (format === 'json' ? console.error : console.log)
 
 /**
- * Shows a plan, and asks if it has steps.
+ * Prints a plan. If it has steps, asks the user to confirm them.
  * @returns false for a dry run.
  * @throws {Error} if it has obstacles, or the user does not agree.
  */

@@ -1,4 +1,5 @@
-// The steps of `skep host add --restore`. Each reads from the swarm what is left to do, so a second run continues.
+// The steps of `skep host add --restore`, which rebuilds a lost swarm on new hosts from its backups. Each step reads
+// from the swarm what is left to do, so a second run continues where the first one stopped.
 import { isIP } from 'node:net'
 import { createContext, hasContext, readContextHosts } from '../../client/contexts.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
@@ -63,7 +64,8 @@ export async function replaceLostNodes(
       `the context "${context.name}" was not made for this swarm. Run this command again with a new name in --context`,
     )
   await awaitNode(api, nodeId)
-  // Workers return by themselves if the manager has its old address.
+  // Wait until each node is either ready or down, because surviving workers reconnect by themselves if the manager has
+  // its old address.
   await pollUntilReady(async () => {
     const nodes = await call(api, 'GET /nodes')
     const undecided = nodes.find(({ Status }) => !['ready', 'down'].includes(Status.State))
@@ -85,7 +87,10 @@ export async function replaceLostNodes(
   saveContext({ ...context, nodeId, swarmId }, [])
 }
 
-/** Restores the lost data, waits for the applications, and takes the backups over. @returns whether all has worked. */
+/**
+ * Restores the lost data, waits for the applications, and lets this swarm write new backups to the target, which was
+ * read-only until now. @returns whether all has worked.
+ */
 export async function restoreApplications(api: DaemonClient): Promise<boolean> {
   const { isComplete } = await restoreLostData(api, async (volumes, replica) => {
     const move = await call(api, 'POST /skep/v1/backups/restore-volumes', { json: { volumes, replica } })
@@ -105,7 +110,7 @@ export async function restoreApplications(api: DaemonClient): Promise<boolean> {
     if (move?.state === 'done' && (step === 'starting' || step === 'deferred')) moveIds.push(move.id)
   }
   const works = (await followRecoveries(api, moveIds, 'text')) === 0
-  // One broken application must not leave the others without backups.
+  // Resume the backups even if an application has not recovered, so that the others are not left without backups.
   await call(api, 'POST /skep/v1/backups/take-over')
   console.log('This swarm makes the backups from now on.')
   return works && (await followRecoveries(api, moveIds, 'json')) === 0 && isComplete
@@ -145,6 +150,9 @@ export async function reportRebuild(
   return status.converged
 }
 
+/**
+ * Warns that the restore has brought back all users in the backup, including any that were removed after it was made.
+ */
 export async function warnOfRevivedUsers(api: DaemonClient): Promise<void> {
   const { users } = await call(api, 'GET /skep/v1/users')
   const names = users.map(({ name }) => name).join(', ')

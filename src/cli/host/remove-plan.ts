@@ -1,3 +1,5 @@
+// Plans `skep host rm`: the order in which to drain a node, promote a replacement manager, demote the node and remove
+// it. It does no I/O. `remove.ts` runs the steps.
 import { argv, inline } from '../../model/text/shell.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import { moveText } from '../drain/drain.js'
@@ -17,6 +19,7 @@ import {
 import type { HostPlan, SshStep } from './plan.js'
 
 export interface RemoveStep extends SshStep {
+  /** `switch` points this command, and the Docker context if necessary, at another manager. */
   readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove'
   readonly nodeId: string
 }
@@ -80,7 +83,8 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
     // Promote before the drain: if the swarm refuses every successor, the only manager must keep its tasks.
     isOnlyManager && promotions,
     step('drain', `move the tasks and the data off ${hostname}`),
-    // Skip this for a dead manager. It must be removed first, because another member would raise the quorum.
+    // If the node is a dead manager, promote only after its demotion, because adding a member first would raise the
+    // quorum.
     !isOnlyManager && node.isUp && promotions,
     (movesContext || managerId === node.id) &&
       step(

@@ -92,7 +92,7 @@ export async function removeHost(
     const refusal = await tryPromotion(api, step.nodeId)
     if (refusal === undefined) continue
     print(`${step.destination}: stays a worker: ${refusal}`)
-    // The node's label now keeps it out of the plan.
+    // Plan again. `tryPromotion` has labelled the refused node, so the new plan chooses another one.
     return removeHost(api, name, contextName, options)
   }
   print(`${hostname} is no longer in the swarm.`)

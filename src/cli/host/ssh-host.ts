@@ -9,7 +9,7 @@ import { errorText } from '../../model/errors.js'
 import { shell } from '../../model/text/shell.js'
 import { ask } from '../ask.js'
 
-/** Suffices for the list of several thousand nodes. */
+/** The size limit for a host's output. It is enough for a list of several thousand nodes. */
 const maxReplyBytes = 16 * 1024 * 1024
 const maxErrorLength = 2000
 /** Ends a command on a host that never finishes. An installation over a slow link takes minutes. */
@@ -20,15 +20,23 @@ const noSudo = { command: '', input: '' }
 export const isDestination = (text: string): boolean =>
   /^(\w[\w.-]*@)?(\w[\w.-]*|\[[\da-f:]+\])(:\d{1,5})?$/i.test(text) && URL.canParse(`ssh://${text}`)
 
-/** Returns the one `SshHost` of a destination, so that a command asks for its password once. */
+/** Returns the cached `SshHost` of a destination, so that a command asks for the sudo password only once. */
 export const sshHost = memoize((destination: string) => new SshHost(destination))
 
-/** A host that the user's own `ssh` reaches. The host may be hostile, so its replies have limits. */
+/**
+ * Runs scripts and API requests on a host through the user's own `ssh`. The host may be hostile, so its output is
+ * limited in size and time.
+ */
 export class SshHost {
   readonly destination: string
-  /** The API of the host's skepd. Secrets go this way, because all users of a host can read its command lines. */
+  /**
+   * The API of the host's skepd. Send secrets through this API and not in a script, because all users of a host can
+   * read its command lines.
+   */
   readonly api: DaemonClient
-  /** The prefixes that sudo needs: one for each command line, and one for each input, with the password. */
+  /**
+   * How to use sudo: `command` is put before each command line, and `input`, the password, before each standard input.
+   */
   #sudo = noSudo
 
   /** @throws {Error} unless `isDestination` accepts the destination. */

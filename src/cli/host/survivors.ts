@@ -1,4 +1,6 @@
-// Finds the hosts of a lost swarm that still run. It asks over SSH, because a firewall may hide them from a new host.
+// Before `skep host add --restore` replaces a lost swarm, this file checks whether any of its hosts still runs, because
+// two swarms must not write to the same backups. It asks from this machine over SSH, because a firewall may hide the
+// old hosts from a new one.
 import { isDeepStrictEqual } from 'node:util'
 import { Type } from 'typebox'
 import { readContextHosts } from '../../client/contexts.js'
@@ -63,7 +65,10 @@ export async function findSurvivors(
   return reachable.filter((_, index) => results[index]).map(({ destination }) => destination)
 }
 
-/** Asks even with `--yes`: only the user knows whether the old host refused the login, or a stranger with its address. */
+/**
+ * Asks the user to confirm that an old host is gone, even with `--yes`. Only the user can tell whether the SSH error
+ * came from the old host, or from an unrelated machine that now has its address.
+ */
 async function mustBeGone(destination: string, error: string): Promise<void> {
   console.error(`! cannot tell whether the old swarm still runs on ${destination}: ${error}`)
   const remedy = `shut ${destination} down, or see "If an old host still runs" in docs/backups.md`

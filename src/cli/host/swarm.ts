@@ -1,3 +1,5 @@
+// The swarm operations that the `skep host` commands share: listing the nodes, waiting for them, and promoting and
+// demoting them.
 import { isIP } from 'node:net'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { errorText, hasCode } from '../../model/errors.js'
@@ -28,9 +30,11 @@ export const describeSshRemedy = (nodes: readonly NodeInventory[], id: string): 
 const pollMs = 500
 const waitTimeoutMs = 180_000
 
+/** The facts about a node that the `skep host` commands plan with. */
 export interface NodeInventory {
   readonly id: string
   readonly hostname: string
+  /** A witness votes in Raft like a manager, but runs no tasks. */
   readonly role: 'leader' | 'manager' | 'witness' | 'worker'
   /** The node is `Ready`. If it is a manager, it is also `Reachable`. */
   readonly isUp: boolean
@@ -44,7 +48,7 @@ export interface NodeInventory {
   readonly managerAddr: string | undefined
   /** The version of its skepd. Empty if unknown. */
   readonly release: string
-  /** Where `ssh` reaches the node. Unchecked. */
+  /** The node's SSH address, from `sshLabel` or else `root@IP`. It is not validated: see `isDestination`. */
   readonly destination: string
 }
 
@@ -170,11 +174,17 @@ export const isBeingPromoted = ({ role, managerAddr }: NodeInventory): boolean =
 
 export const isVoter = (node: NodeInventory): boolean => node.role !== 'worker' && !isBeingPromoted(node)
 
-/** Whether `skep host` may promote a node that the user has not named. A manager gets all secrets of the swarm. */
+/**
+ * Whether `skep host` may promote a node that the user has not named. The node's label must allow that, because a
+ * manager gets all secrets of the swarm.
+ */
 export const isSpare = ({ role, isUp, isActive, promotion }: NodeInventory): boolean =>
   role === 'worker' && isUp && isActive && promotion === 'auto'
 
-/** Returns the candidates that give the swarm three managers. Two are less reliable than one, so it may return none. */
+/**
+ * Returns the candidates to promote so that the swarm has three managers. If there are too few, it promotes none,
+ * because two managers are less reliable than one. A swarm with no manager left still gets one.
+ */
 export function choosePromoted<T>(managers: number, candidates: readonly T[]): readonly T[] {
   const lacking = Math.max(0, wantedManagers - managers)
   if (candidates.length >= lacking) return candidates.slice(0, lacking)

@@ -1,3 +1,5 @@
+// Plans `skep host upgrade`: which nodes get which package, in what order, and what blocks the upgrade. It does no I/O.
+// `upgrade.ts` runs the steps.
 import type { HostInventory } from './facts.js'
 import { formatPackage } from './install.js'
 import { compareReleases, choosePackage, type PackageFile } from './packages.js'
@@ -10,7 +12,10 @@ export interface UpgradeStep extends SshStep {
   readonly file: PackageFile
 }
 
-/** Managers must understand their workers, so they go first. The leader is the last of them, so that one election is enough. */
+/**
+ * The upgrade order. Managers go first, because an older manager may not understand a newer worker. The leader is the
+ * last of them, so that one election is enough.
+ */
 const order: readonly NodeInventory['role'][] = ['manager', 'leader', 'worker']
 
 /** Returns the nodes that run an older release, in the order of their upgrade. */

@@ -35,7 +35,8 @@ export async function upgradeHosts(
   const swarm = await examineSwarm(manager)
   const plan = planUpgrade(swarm, hosts, packages, release)
   const lastManager = plan.steps.findLast(({ isManager }) => isManager)
-  // This process may be older than the package. So if a manager gets the package, its `skep` chooses the images.
+  // The new version may want newer images than this process knows. So if a manager is upgraded, run its new `skep` to
+  // update the images.
   const images = lastManager === undefined ? await planImages(manager, options) : undefined
   const imageSteps = lastManager
     ? [{ destination: lastManager.destination, text: `run "${imagesCommand}"` }]

@@ -64,8 +64,9 @@ interface RotateOptions {
 }
 
 /**
- * Starts a rotation or continues the unfinished one, and sends its steps as they become due.
- * @returns the last state, which still has a `nextStep` if the time is over.
+ * Starts a rotation or continues the unfinished one, and drives it to the end. The swarm reports the next step and what
+ * it still waits for, and this function requests each step once nothing blocks it.
+ * @returns the last state, which still has a `nextStep` if the command has timed out.
  */
 async function rotate(client: DaemonClient, options: RotateOptions): Promise<KeyList> {
   const timeoutMs = parseDurationMs(options.timeout)

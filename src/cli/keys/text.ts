@@ -1,3 +1,4 @@
+// Formats the output of `skep keys ls` and `skep keys rotate`.
 import type { KeyKind } from '../../model/cluster/key-rotation.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { timeText } from '../times.js'
@@ -62,6 +63,7 @@ function unfinishedLines({ waitsFor }: NonNullable<KeyList['rotation']>): readon
   ]
 }
 
+/** Lists the refused replacements, and the steps that are left to the user. */
 function userLines(list: KeyList): readonly string[] {
   return [
     ...listRefusals(list).map((text) => `! ${text}`),

@@ -11,6 +11,7 @@ type Labels = Readonly<Record<string, string>>
 
 const pollMs = 250
 
+/** The help text of each swarm label, without the Markdown of its documentation. */
 const labelLines = [...labelDefinitions]
   .filter(([, { of }]) => of.includes('swarm'))
   .map(
@@ -77,7 +78,7 @@ export async function relabelSwarm(
     const json = { ...Spec, Labels: changedLabels(Spec.Labels ?? {}, added, removed) }
     await call(api, 'POST /swarm/update', { query: { version: Version.Index }, json })
   }
-  // Return what the swarm has stored, which hides the URL of skep.notify.
+  // Return what the swarm has stored, not the input, because the swarm redacts the URL in `skep.notify`.
   return changedLabels((await inspect()).Spec.Labels ?? {}, [], [])
 }
 

@@ -1,3 +1,5 @@
+// `skep down` and `skep rm`. Both print what they would remove, ask, stop the services in dependency order, and remove
+// them. A volume "copy" is the instance of a local volume on one node.
 import { Command } from 'commander'
 import { type DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import { containersShape } from '../../client/responses.js'
@@ -40,7 +42,7 @@ const cleanupTimeoutMs = 30_000
 interface RemovalOptions {
   /** Deletes all volumes of the stacks. */
   readonly volumes?: boolean
-  /** Deletes only these volumes. */
+  /** Deletes only these volumes, each on the node that it names. */
   readonly copies?: readonly StackVolume[]
   /** `--timeout`, in seconds. */
   readonly timeout?: number | undefined
@@ -70,7 +72,7 @@ terminal, only a full name needs --yes.`,
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
     const subjects = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
-    // Compose never asks, so a script that names only what Compose knows needs no `--yes`.
+    // Compose never asks. So without a terminal, `--yes` is needed only if a name is not a service of the Compose file.
     const isScript = !process.stdin.isTTY && areInComposeFile(names)
     const consent = (question: string) => !yes && !isScript && confirm(question)
 
@@ -177,7 +179,8 @@ async function findComposeVolumes(
   const isWholeStack = subjects[0]?.kind === 'stack'
   const [chosenServices, deployed, { services: recorded }, plan] = await Promise.all([
     expandToServices(api, subjects),
-    // A service of any stack may mount a volume. The removal of a whole stack checks that itself.
+    // A service of any stack may mount one of the volumes, so list them all. That is unnecessary for a whole stack,
+    // because the swarm's removal plan makes this check.
     listServices(api, isWholeStack ? { name: [`${model.name}_`] } : undefined),
     call(api, 'GET /skep/v1/service-data', { query: { stack: model.name } }),
     preview(api, { kind: 'stack', name: model.name }, true),
@@ -225,7 +228,8 @@ function findOwner(volume: string, services: readonly string[]): string {
 }
 
 async function removeStack(api: Api, id: string, volumes: boolean, listed: Removal): Promise<void> {
-  // The removal of another stack may have released a volume that was listed as staying.
+  // Keep the volumes that the user was told would stay. Removing another stack in this command may have made them
+  // unused, and so deletable, since the list was printed.
   const staying = volumes ? listed.volumes.filter(({ action }) => action === 'leave') : []
   const keepVolumes = staying
     .map(({ name }) => name)
@@ -258,14 +262,17 @@ function sendAndWait<T>(
   })
 }
 
-/** Stops services in dependency order, so that a worker can finish while its database runs. A removal ends all at once. */
+/**
+ * Stops services in dependency order, so that a worker can finish while its database runs. The removal alone would stop
+ * them all at once.
+ */
 async function stopFirst(api: Api, { kind, name: id }: StackOrService, stopSeconds?: number) {
   const stop = (wait: object) =>
     call(api, `POST /skep/v1/${kind}s/{id}/stop`, { id, query: { ...wait, stopSeconds } })
   try {
     await tolerating([404], sendAndWait(stop))
   } catch (error) {
-    // A manager with a full disk accepts only removals.
+    // Continue with the removal, because a manager with a full disk refuses a stop but still accepts removals.
     if (!(error instanceof DaemonError)) throw error
     console.error(`! cannot stop ${id} before its removal: ${error.message}`)
   }
@@ -278,7 +285,8 @@ async function awaitCleanup(api: DaemonClient, { kind, name }: StackOrService): 
   const path = `/containers/json?all=1&${filtersQuery({ label })}`
   const signal = AbortSignal.timeout(cleanupTimeoutMs)
   try {
-    // A deployer may not use the engine, and the audit log would show the attempt.
+    // Skip the wait for a user with the `deploy` role, who may not use the engine. The attempt would show in the audit
+    // log.
     if ((await call(api, 'GET /skep/v1/whoami')).role !== 'admin') return
     for (;;) {
       const last = (await api.read(containersShape, 'GET', path, { signal })).at(-1)

@@ -1,3 +1,6 @@
+// In Compose, a restarted container sees the user's edits to mounted files. In a swarm, services get copies of those
+// files in configs and secrets. So `skep restart` compares the local files with the deployed copies, and updates the
+// edited ones.
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import { toArchive } from '../../compose/files/archives.js'
@@ -26,8 +29,7 @@ interface ProjectFile {
 }
 
 /**
- * Gives services the edited files of this directory's project, as a restart does in Compose. All their settings stay as
- * they are deployed.
+ * Updates services with the edited files of this directory's project. All their other settings stay as deployed.
  * @param named the names on the command line, whose profiles become active.
  * @param applies if false, this only warns about the edited files.
  * @returns false if an edit was not applied.
@@ -58,7 +60,8 @@ export async function applyEditedFiles(
   const files = listProjectFiles(project).filter((file) =>
     services.some(({ spec }) => findDeployedFile(spec, file)),
   )
-  // Secrets cannot be read, but a plan says which name each file would get.
+  // The API never returns a secret's content, so compare names instead. A deployed name ends with a hash of the
+  // content, and a plan tells which name each local file would get.
   const { changes } = await call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: model.name,
     json: { services: [], ...byKind(files) },
@@ -100,7 +103,10 @@ export async function applyEditedFiles(
   return isComplete
 }
 
-/** Returns the services whose new release waits behind a failed deployment. Any update would start that release. */
+/**
+ * Returns the services whose new spec has not been rolled out because the deployment failed. Any update to such a
+ * service would start that rollout.
+ */
 async function findHeldBack(api: Api, name: string, deployments: Deployments): Promise<readonly string[]> {
   const latest = deployments.find(({ status }) => status)
   if (latest?.status !== 'failed') return []

@@ -1,3 +1,4 @@
+// `skep stop`, `skep start` and `skep restart`, which share one implementation.
 import { Command } from 'commander'
 import { tolerating } from '../../client/daemon-client.js'
 import type { ServiceAction } from '../../manager/control/interface.js'

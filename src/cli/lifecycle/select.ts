@@ -1,3 +1,5 @@
+// Decides which stacks and services a command such as `skep stop` or `skep down` acts on. As in Compose, an "orphan" is
+// a deployed service of the stack that the Compose file no longer lists.
 import { Option } from 'commander'
 import type { Project } from '../../compose/project.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'

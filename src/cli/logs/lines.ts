@@ -1,3 +1,4 @@
+// Parses and merges the log streams of services for `skep logs`.
 import { isDeepStrictEqual } from 'node:util'
 import type { StreamFrame } from '../../client/multiplexed.js'
 import { newestFirst } from '../../deploy/tasks.js'
@@ -57,7 +58,10 @@ export async function* mergeLogs<Line extends Pick<LogLine, 'time'>>(
   }
 }
 
-/** Returns the ended tasks of a service's earlier releases. The newest task with a container defines the current one. */
+/**
+ * Returns the ended tasks that ran an earlier spec of the service. The current spec is that of the newest task with a
+ * container.
+ */
 export function listOutdatedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   const created = newestFirst(tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID))
   const currentSpec = created[0]?.Spec

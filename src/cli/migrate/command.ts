@@ -1,3 +1,5 @@
+// `skep migrate` is only a front end. A separate systemd service, `skep-migrate`, does the migration, and this command
+// talks to it over a local socket.
 import { Command, Option } from 'commander'
 import { DaemonClient, DaemonError } from '../../client/daemon-client.js'
 import {

@@ -1,4 +1,5 @@
-// Looks names up in the project's Compose files. Their loader is large, so the rest of `names` imports it on demand.
+// Looks names up in the project's Compose files. The Compose loader is slow to import, so `index.ts` imports this file
+// only on demand.
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { NoComposeFile } from '../compose/locate.js'
 import { findDeclaration } from '../compose/project.js'
@@ -11,7 +12,10 @@ export function findLocalDeclaration(section: 'services' | 'volumes', key: strin
   return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
 }
 
-/** @throws {Error} if the name of another stack is also that of a service in this directory's project. */
+/**
+ * Checks that a stack's name is unambiguous here.
+ * @throws {Error} if this directory's project, which is a different stack, has a service of the same name.
+ */
 export function mustMeanStack(name: string): void {
   const here = findCurrentProject()?.stack
   if (here !== undefined && here !== name && findLocalDeclaration('services', name) !== undefined)

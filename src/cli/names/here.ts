@@ -1,3 +1,5 @@
+// Finds the Compose project of the working directory ("here"). Its stack is the default for commands without a name,
+// and its short names, such as `db` for `shop_db`, work as arguments.
 import { homedir } from 'node:os'
 import { dirname } from 'node:path'
 import type { Environment } from '../../compose/model.js'

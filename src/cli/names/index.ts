@@ -1,3 +1,6 @@
+// Resolves the names on a command line to stacks, services and volumes. A name may be the full name in the swarm
+// (`shop_db`), or the short name from the Compose file of the working directory (`db`). This file fetches the
+// candidates, and `resolve.ts` has the rules. The lookups throw `UnknownName` for a name that matches nothing.
 import { tolerating } from '../../client/daemon-client.js'
 import { parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { findSimilarNames } from '../../model/text/nearest.js'
@@ -23,15 +26,13 @@ import { findCurrentProject, getCurrentStack } from './here.js'
 
 export { findCurrentProject, getCurrentStack }
 
-/** Every command looks up its arguments here. Each function throws `UnknownName` for a name that matches nothing. */
-
-/** A shorter prefix of an ID, such as `db`, is more likely a mistyped name. */
+/** The minimum length of an ID prefix. A shorter one, such as `db`, is more likely a mistyped name. */
 const leastIdLength = 6
 
 /** Thrown for a service that this directory's project declares, but that is not deployed. */
 export class NotDeployed extends Error {}
 
-/** @param filters those of `GET /services`. Without any, the response grows with the swarm. */
+/** Lists services. @param filters the `filters` of `GET /services`. Without them, the response may be very large. */
 export async function listServices(api: Api, filters?: ListFilters) {
   return (await call(api, 'GET /services', { query: { filters } })).map(toListedService)
 }
@@ -190,7 +191,7 @@ export async function expandToServices(api: Api, subjects: readonly StackOrServi
 /** Returns the full name of a stack or a service, for a route that takes both. '' means the whole swarm. */
 export async function findScope(api: Api, wanted: string): Promise<string> {
   if (wanted === '') return wanted
-  // The list needs a leader, but `skep status` must work without one.
+  // Listing services needs a leader, but `skep status` must work without one. In that case, use the name as typed.
   const services = await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
   if (services === undefined) return wanted
   const object = lookUp(services, wanted, 'stack')
@@ -246,7 +247,8 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
 }
 
 /**
- * Gives a directory of this project its name from the Compose file, such as `./data`. Returns other names as they are.
+ * Converts a node's path of a project directory to its name in the Compose file, such as `./data`. Returns other names
+ * as they are.
  */
 export type ShortPath = (name: string) => string
 

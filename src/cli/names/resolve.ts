@@ -1,3 +1,6 @@
+// Decides what a name on the command line means. A "full" name is the one in the swarm (`shop_db`). A "short" name is
+// the one in the Compose file (`db`, `./data`), and works only in that project's directory. All functions are pure.
+// docs/reference/cli.md has the rules for users.
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
 import { listGrantsOfKind, isNamedAfter, parseMountGrant } from '../../model/access/access.js'
@@ -10,8 +13,6 @@ import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../mod
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
-
-/** Decides what a name on the command line means. All functions are pure. docs/reference/cli.md has the rules for users. */
 
 export interface KnownService {
   readonly id?: string
@@ -184,7 +185,8 @@ export function expandMount(objects: readonly NamedObject[], stack: string, moun
 }
 
 /**
- * Expands the short names in a grant `mount=SERVICE:PATH`. Returns any other grant unchanged.
+ * Expands the short names in `mount=SERVICE:PATH`, a grant that allows a stack a bind mount. Returns any other grant
+ * unchanged.
  * @throws {UnknownName} if the grant could never apply to a service of `stack`.
  */
 export function expandGrant(objects: readonly NamedObject[], stack: string, grant: string): string {

@@ -52,6 +52,7 @@ export const configCommand = new Command('config')
 /** Prints a model as a Compose file. Like Compose, it omits the value of a secret that comes from a variable. */
 function formatComposeFile(model: ComposeModel, format: 'yaml' | 'json'): string {
   function omitLoaderKeys(this: object, key: string, value: unknown): unknown {
+    // Skep's loader has added these keys. They are not part of the user's project.
     if (key === 'x-origin' || key === 'x-directory') return undefined
     if (key === 'content' && 'environment' in this) return undefined
     return value

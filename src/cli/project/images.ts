@@ -1,3 +1,4 @@
+// `skep pull` and `skep build`. Both work on the manager's engine, and change no service.
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
@@ -67,7 +68,8 @@ export const buildCommand = new Command('build')
       ),
     ]
     const keys = selectServices(project.model, named, withDependencies)
-    // The context comes last, and a later flag overrides that of the file.
+    // Insert the user's flags just before the build context, which is the last argument. They then override the flags
+    // from the Compose file.
     const wanted = selectBuilds(builds, project.model, keys).map(({ call, ...build }) => ({
       ...build,
       call: { ...call, args: call.args.toSpliced(-1, 0, ...flags) },

@@ -1,3 +1,5 @@
+// Builds the rows of `skep ps` from the swarm's services and tasks, and maps task states to the container states that
+// Compose shows.
 import { hasProcess, newestFirst } from '../../deploy/tasks.js'
 import { groupBy } from '../../env/group-by.js'
 import { publishAddrsOfPorts } from '../../model/labels/publish-addr.js'
@@ -33,7 +35,9 @@ export interface Row {
   readonly isOneOff?: boolean
   readonly image: string
   readonly status: string
-  /** Published ports such as `8080:80` or `127.0.0.1:53:53/udp`, and the URLs of sites. */
+  /**
+   * Published ports such as `8080:80` or `127.0.0.1:53:53/udp`, and the URLs that Skep's proxy routes to the service.
+   */
   readonly ports: readonly string[]
   readonly bindings?: readonly Binding[]
   readonly exitCode?: number | undefined
@@ -51,7 +55,7 @@ interface ShownService {
 
 type ListedNode = RowSources['nodes'][number]
 
-/** Returns the rows of `skep ps`, sorted by name, and the newest task of a replica first. Pure. */
+/** Returns the rows of `skep ps`, sorted by name. Among the tasks of one replica, the newest comes first. */
 export function replicaRows(
   { states, services, nodes, tasks }: RowSources,
   withHistory: boolean,
@@ -143,7 +147,9 @@ function listBindings(
   return bindings
 }
 
-/** Puts `web.2` before `web.10`. `localeCompare` would take a tenth of the command's time to load its tables. */
+/**
+ * Puts `web.2` before `web.10`. It avoids `localeCompare`, whose tables take a tenth of the command's run time to load.
+ */
 const sortKey = ({ name }: Row) => name.toLowerCase().replaceAll(/\d+/g, (digits) => digits.padStart(10, '0'))
 
 const withoutDigest = (image = '') => image.replace(/@.*/, '')
@@ -172,7 +178,9 @@ export function statusInCompose({ status }: Row): string {
 
 const isWanted = ({ DesiredState }: TaskResponse) => DesiredState === 'ready' || DesiredState === 'running'
 
-/** Returns a slot's tasks that run or are about to, or else the newest, unless Skep has ended it. */
+/**
+ * Returns a slot's tasks that run or are about to, or else its newest task, unless the swarm has shut that one down.
+ */
 function currentTasks(sorted: readonly TaskResponse[], isIdle: boolean): readonly TaskResponse[] {
   const live = sorted.filter((task) => isWanted(task) || task.Status.State === 'running')
   if (live.length > 0 || isIdle) return live

@@ -15,8 +15,9 @@ const exitLagMs = 2000
 export class AttachRefusal extends Error {}
 
 /**
- * Connects the input and output of this process to a container. `docker attach` cannot do this, because it refuses a
- * container that has not started. Nor can the log, because engines rotate it, and replace bytes that are not UTF-8.
+ * Connects the input and output of this process to a container. `skep run` attaches before the container starts, so
+ * that no output is lost. The `docker attach` command cannot do this, because it refuses a container that has not
+ * started. Reading the log is no substitute, because engines rotate it, and replace bytes that are not UTF-8.
  */
 export class Attachment {
   /** Resolves when the connection has ended: with true if it lasted as long as the container. */
@@ -59,8 +60,8 @@ export class Attachment {
     })
     if (out === 'terminal') return true
     if (!process.stdin.isTTY && hasInputLeft) console.error('! The task got only a part of the input')
-    // The connection alone proves nothing: a command that leaves input unread resets it, and a daemon that stops closes
-    // it without an error.
+    // The way the connection ended does not show whether the command has exited. A command that leaves input unread
+    // resets it, and a daemon that shuts down closes it without an error. So ask the engine too.
     return (!isBroken || hasInputLeft) && this.#hasExited().catch(() => false)
   }
 
@@ -87,7 +88,7 @@ export class Attachment {
   async resize(): Promise<void> {
     const size = `h=${process.stdout.rows}&w=${process.stdout.columns}`
     if (size === this.#size) return
-    // The container may just have ended. Otherwise the next call tries again.
+    // Ignore a failure: either the container has just ended, or the next call tries again.
     const [{ status }] = await Promise.allSettled([
       this.#api.send('POST', `/containers/${this.#container}/resize?${size}`),
     ])

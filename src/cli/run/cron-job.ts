@@ -1,3 +1,5 @@
+// Implements `skep run` for a cron job, which is a job service with the label `skep.cron`: it starts a run now, outside
+// the schedule, and waits for its result.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { StartedRun } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'

@@ -1,4 +1,5 @@
-// Prepares one task from a service's definition in the Compose file. The deployed service does not change.
+// Implements `skep run SERVICE` for a name from the Compose file. As in Compose, the task then uses the definition in
+// the local file, which may differ from the deployed service. The deployed service does not change.
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
@@ -43,7 +44,8 @@ const likeUp = {
 } as const
 
 /**
- * Starts the dependencies of a service, and creates the networks and files that it lacks.
+ * Prepares the Compose file's version of a service and passes it to `run`. Before that, it starts the service's
+ * dependencies, and creates the networks, configs and secrets that are missing.
  * @param run gets the file's version of the service, and returns the exit code.
  */
 export async function withFileVersion(
@@ -134,7 +136,10 @@ async function awaitCompletion(api: DaemonClient, name: string): Promise<void> {
   }
 }
 
-/** Asks before an older checkout works on the data of a newer release. */
+/**
+ * Asks for confirmation if the user's checkout is older than the deployed version, because old code would then run on
+ * newer data.
+ */
 async function mustBeCurrent(
   api: DaemonClient,
   { model, directory }: Project,
@@ -156,7 +161,8 @@ async function mustBeCurrent(
   const isEarlierRelease =
     wantedSince !== undefined && currentSince !== undefined && wantedSince < currentSince
 
-  // If the user has edited the files since the last release, they have gone back to the earlier one on purpose.
+  // If the user has edited the files since the last deployment, assume that they went back to the earlier version on
+  // purpose.
   const { files, envFiles } = locateHere()
   const paths = [...files, ...envFiles, join(directory, '.env')]
   const isOutdated = isEarlierRelease && isUntouched(paths, deployments, matchesRelease(current))

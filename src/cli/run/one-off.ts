@@ -1,3 +1,5 @@
+// Runs the container of `skep run`. A swarm has no one-off containers, so this creates a temporary job service with one
+// task, relays its input and output, and removes the service afterwards.
 import { fstatSync } from 'node:fs'
 import { constants } from 'node:os'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'

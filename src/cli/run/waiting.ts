@@ -1,3 +1,4 @@
+// Shared by the two kinds of `skep run`, one-off tasks and cron jobs, to wait for their end.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { readLines } from '../../client/multiplexed.js'
 import { Condition } from '../../env/condition.js'

@@ -1,3 +1,4 @@
+// Parses the fault injection script of `skep sim --chaos`, which crashes, disconnects and brings back simulated nodes.
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
 import { parseJsonInput } from '../../model/text/json.js'

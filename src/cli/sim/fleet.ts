@@ -1,3 +1,4 @@
+// The set of simulated nodes behind `skep sim`, which tests real managers with many workers on one machine.
 import { abortable } from '../../env/abortable.js'
 import { anySignal } from '../../env/any-signal.js'
 import type { IoEnv } from '../../env/io.js'

@@ -18,6 +18,7 @@ export interface SimNodeShape {
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
+  /** The worker components of the optional features. See `CliFeature.worker`. */
   readonly parts?: readonly NewWorkerPart[]
   /**
    * Returns an overlay (data path) address for a simulated node, so that real nodes configure it as a peer. Used by
@@ -36,14 +37,20 @@ interface Process {
 const dialsAtATime = 64
 let dialling = 0
 
-/** Limits concurrent connection attempts, which would otherwise all time out. A refused node retries after its backoff. */
+/**
+ * Limits the concurrent connection attempts of all nodes in this process, which would otherwise all time out. Over the
+ * limit it throws, and the node retries after its backoff.
+ */
 async function limited<T>(dial: () => Promise<T>): Promise<T> {
   if (dialling >= dialsAtATime) throw new Error('other nodes of this process are connecting')
   dialling++
   return dial().finally(() => dialling--)
 }
 
-/** A worker with a simulated engine and a network that can be disconnected. Its membership and agent are real. */
+/**
+ * A worker with a simulated engine and a network that can be disconnected. Everything else is the real worker's code:
+ * its certificate, its session with a manager, and its agent.
+ */
 export class SimNode {
   readonly name: string
   readonly #env: IoEnv

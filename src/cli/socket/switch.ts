@@ -1,3 +1,6 @@
+// Implements `skep socket on` and `off`. With `on`, skepd listens on /var/run/docker.sock and dockerd on another
+// socket, so that unmodified Docker clients reach the swarm. The switch changes systemd units and restarts both
+// daemons.
 import { DockerClient } from '../../client/client.js'
 import { containersShape } from '../../client/responses.js'
 import { readResponse } from '../../client/transport.js'

@@ -36,7 +36,8 @@ the services that are not healthy. With a name, it adds the alternatives. Exits 
     let shown = { text: '', atMs: 0 }
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = await call(api, 'GET /skep/v1/status', { query })
-      // Compares at the time of the last output, because an age such as "5 seconds ago" grows without any change.
+      // To detect a change, format the state as of the last output. Otherwise an age such as "5 seconds ago" would
+      // always differ.
       if (describe(state, shown.atMs) !== shown.text) {
         const atMs = env.nowMs()
         shown = { text: describe(state, atMs), atMs }

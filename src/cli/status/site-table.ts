@@ -1,3 +1,4 @@
+// Formats the table of sites in `skep status`. A site is a URL that Skep's built-in reverse proxy routes to a service.
 import type { SiteResponse } from '../../routes/schema/sites.js'
 import { formatRelativeTime } from '../times.js'
 import { formatTable } from '../table.js'

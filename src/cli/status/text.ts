@@ -1,3 +1,5 @@
+// Formats the output of `skep status`. A "problem" is a fault that the managers have detected, such as a node that is
+// down. Each comes with "remedies": things that the user can do, often with a command to copy.
 import { groupBy } from '../../env/group-by.js'
 import { ownValue } from '../../env/own.js'
 import type { Remedy, Problem, Warning } from '../../manager/problems/problem.js'

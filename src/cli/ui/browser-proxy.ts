@@ -1,3 +1,5 @@
+// The local HTTP server of `skep ui`. It serves the dashboard to the user's browser, and forwards the dashboard's API
+// requests to the daemon with the user's own credentials.
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'

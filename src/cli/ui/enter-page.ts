@@ -1,7 +1,5 @@
-/**
- * The page at the address that `skep ui` prints. It exchanges the one-time code for the session's secret, and redirects
- * to the dashboard.
- */
+// The page at the address that `skep ui` prints. It exchanges the one-time code for the session's secret, and redirects
+// to the dashboard.
 
 /**
  * The name under which the dashboard's session secret is stored in `localStorage`, and sent in HTTP headers and

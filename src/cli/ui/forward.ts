@@ -1,3 +1,5 @@
+// The half of `skep ui` that talks to the daemon: it forwards the browser's HTTP and WebSocket requests over a Unix
+// socket, TLS or SSH.
 import { once } from 'node:events'
 import { Agent, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
 import { Agent as TlsAgent, request as httpsRequest } from 'node:https'
@@ -86,6 +88,10 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
   }
 }
 
+/**
+ * Completes an upgrade: sends the daemon's 101 response to the browser's `socket`, and pipes that socket to the
+ * daemon's (`far`) in both directions.
+ */
 function join(
   { rawHeaders }: IncomingMessage,
   { far, first }: { readonly far: Duplex; readonly first: Buffer },
@@ -102,7 +108,7 @@ function join(
 }
 
 function chooseAgent({ createConnection }: RequestOptions): Agent {
-  // An idle connection may hold an SSH session.
+  // Keep few idle connections, because each may hold an SSH session, and sshd allows only a few per login.
   const agent = new Agent({ keepAlive: true, maxFreeSockets: 2 })
   return Object.assign(agent, createConnection && { createConnection })
 }

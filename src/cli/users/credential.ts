@@ -1,3 +1,4 @@
+// Writes the TLS client certificate that `skep user add` creates, in a form that the docker CLI can use, and tests it.
 import { once } from 'node:events'
 import { accessSync, constants, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -47,8 +48,9 @@ export async function writeCredential(
 }
 
 /**
- * Returns why this machine cannot reach the port with the credential, or undefined if it can. It waits for a port that
- * is still closed, because each manager opens it up to a second after the label is set.
+ * Returns why this machine cannot open a TLS connection to the swarm with the credential, or undefined if it can. It
+ * waits for a port that is still closed, because each manager opens it up to a second after the label
+ * `skep.access.listen` is set.
  */
 export async function probe({
   host,

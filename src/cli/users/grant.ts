@@ -1,3 +1,5 @@
+// `skep user grant`. A "deployer" is a user with the `deploy` role, who may use only the objects of their own stacks. A
+// grant, such as `port=443`, lets the deployers of one stack use something more.
 import { Command } from 'commander'
 import { listGrantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { findSimilarNames } from '../../model/text/nearest.js'

@@ -112,6 +112,9 @@ export const userCommand = new Command('user')
   .addCommand(removeCommand)
   .addCommand(grantCommand)
 
+/**
+ * Warns if objects with the name of one of the user's stacks already exist, because the new user gets access to them.
+ */
 function inheritanceLines({ user, existing, warnings }: CredentialResponse): readonly string[] {
   return [
     ...Array.from(groupBy(existing, ({ stackName }) => stackName)).flatMap(([stack, contents]) => [

@@ -1,3 +1,6 @@
+// `skep volume`. A local volume exists separately on each node, and each such instance is called a "copy". The swarm
+// records which node has a service's data, and runs the service there. These commands move that data or change the
+// record.
 import { Command } from 'commander'
 import { isSetAsideFrom } from '../../model/volumes/volume-move.js'
 import { call } from '../../routes/call.js'

@@ -41,12 +41,16 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
   return 0
 }
 
-/** Leaves out the data that is only on `node`, so that a second run continues where the first has ended. */
+/**
+ * Leaves out the volumes and paths whose data is already only on `node`, so that a second run continues where the first
+ * has ended.
+ */
 async function excludeAlreadyMoved(client: DaemonClient, node: string, names: readonly string[]) {
   const { ID } = await call(client, 'GET /nodes/{id}', { id: node })
   const { volumes } = await call(client, 'GET /skep/v1/volumes')
   const copies = volumes.filter(({ name, recorded }) => recorded && names.includes(name))
-  // The move itself finds data that no task has used, and explains a copy that is missing or on its way.
+  // Also keep a copy on `node` that is missing or still being transferred, and all names if the swarm has no record of
+  // any. The move request handles or explains those cases.
   const open = copies.filter(
     ({ nodeId, status, absence, removedUsers }) =>
       nodeId !== ID || absence !== undefined || (status !== '' && removedUsers.length === 0),
@@ -60,7 +64,8 @@ async function cancel(client: DaemonClient, wanted: string, format: MoveOptions[
     if (response !== undefined) await followMove(client, response, format, false)
     return response !== undefined
   }
-  // Only the move knows its ID, and the new name that a restore fills.
+  // First let the swarm resolve the name. It may be a move's ID, or the new volume that a restore fills, and `findData`
+  // knows neither.
   if (await cancelOne(wanted)) return 0
   const [names = []] = await findData(client, [wanted])
   if ((await Promise.all(names.map(cancelOne))).includes(true)) return 0
@@ -81,7 +86,7 @@ export async function followMove(
   const show = format === 'text' ? statusLine(process.stdout) : () => undefined
   const response = waits ? await watchMove(client, started.id, show) : started
   const hasFailed = waits && (response.state !== 'done' || isStarting(response))
-  // The old node may have gone down meanwhile.
+  // Print the warnings that appeared during the move, for example because the old node has gone down.
   for (const text of response.warnings ?? [])
     if (!hasFailed && !warnings.includes(text)) console.error(`! ${text}`)
   if (format === 'json') console.log(JSON.stringify(response, undefined, 2))

@@ -1,3 +1,5 @@
+// After a volume is restored from a backup, the swarm restarts its service and makes a new backup. That phase is the
+// "recovery", and this file shows its progress.
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { readWithRetries } from './move.js'
@@ -8,7 +10,7 @@ const pollMs = 200
 
 /**
  * Waits until the applications run on their restored data, and have a new backup. Call it after the last restore,
- * because an application may need several.
+ * because an application may need several volumes before it can start.
  * @param maxWaitMs how long to wait for obstacles to go away, such as a task's delay before its next restart.
  * @returns the exit code.
  */
@@ -29,7 +31,8 @@ export async function followRecoveries(
       )
       if (recovery === undefined) break
       const { replica, step, restarted, awaited, obstacle } = recovery
-      // The user has left that data out, for example in order to load a dump.
+      // The replica needs other data that the user has chosen not to restore, for example in order to load a dump
+      // instead.
       if (lacking !== undefined) {
         console.error(
           `! ${replica} does not run yet, because it lacks ${lacking.join(' and ')}: see 'skep status'`,

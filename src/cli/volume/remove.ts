@@ -17,7 +17,7 @@ interface RemoveOptions {
   readonly yes: boolean
 }
 
-/** Lists the copies of volumes, asks, and deletes exactly those. */
+/** Implements `skep volume rm`: lists the volumes' copies on all nodes, asks, and deletes exactly those. */
 export async function remove(
   wanted: readonly string[],
   { node, format, dryRun, yes }: RemoveOptions,
@@ -40,7 +40,10 @@ export async function remove(
   }
 }
 
-/** Is stricter than `findData`: it accepts no service's name in place of its volumes, and refuses an ambiguous name. */
+/**
+ * Returns a volume's full name. This is stricter than `findData`: it accepts no service's name in place of its volumes,
+ * and refuses an ambiguous name.
+ */
 function resolveVolumeName({ volumes }: NodeVolumeList, wanted: string): string {
   // Pass a path on, because the swarm's refusal explains why it cannot be removed.
   if (wanted.includes('/')) return wanted

@@ -1,3 +1,5 @@
+// Restores from the backups all volumes that were lost with their node. The backup "target" is the repository that
+// holds the snapshots, such as an S3 bucket.
 import { tolerating } from '../../client/daemon-client.js'
 import { errorText } from '../../model/errors.js'
 import { call, type Api } from '../../routes/call.js'

@@ -1,3 +1,5 @@
+// Formats the output of the `skep volume` commands. A restore from a backup is reported as a volume move with
+// `restoredFrom` set.
 import { describeLastBackup } from '../../model/backups/backup-text.js'
 import { parseVolumeName, volumeKey } from '../../model/volumes/local-volumes.js'
 import { formatBytes } from '../../model/text/units.js'
@@ -38,7 +40,7 @@ export function formatLastUse(name: string, { node, lastUsedAt, former }: UsedVo
   const age = lastUsedAt === undefined ? '' : `, which was last used at ${lastUsedAt}`
   return [
     `Tasks now use the copy of ${name} on ${node.hostname}${age}.`,
-    // A host that has joined again has the same name and the same files.
+    // Skip a former node with the same hostname. It is the same host after a rejoin, so its files are not an old copy.
     ...former
       .filter(({ hostname }) => hostname !== node.hostname)
       .map(({ hostname }) => `The files on ${hostname} stay there as an old copy.`),
