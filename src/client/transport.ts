@@ -6,8 +6,8 @@ import type { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 
 /**
- * Carries requests to a daemon. The `HostEngine` implementation adds the API version itself, so its callers pass paths
- * such as `/info`.
+ * Carries requests to a daemon. A `HostEngine`, the transport to this host's container engine, adds the API version
+ * itself, so its callers pass paths such as `/info`.
  */
 export interface ApiTransport {
   /**
