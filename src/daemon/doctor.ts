@@ -34,7 +34,10 @@ export interface DoctorTarget {
   readonly node: Node
 }
 
-/** Creates the `skep doctor` checks for this daemon's engine, network and node. */
+/**
+ * Connects the checks of `skep doctor` to this daemon's engine, network and node. Each entry of `gauges` measures one
+ * fact about this node, and the `Doctor` judges the results.
+ */
 export function createDoctor(env: Env, { config, engine, network, examiner, node }: DoctorTarget): Doctor {
   const runner = new HostCommandRunner()
   const dataPath = network?.dataPath

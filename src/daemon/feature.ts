@@ -8,7 +8,10 @@ import type { Routes } from '../routes/context.js'
 import type { NewWorkerPart } from '../worker/agent/part.js'
 import type { Collector } from './metrics/collector.js'
 
-/** The parts that a feature adds to `skepd`. */
+/**
+ * The parts that a feature, such as backups or HTTPS, adds to `skepd`. Each part is a loader, so that a node loads only
+ * the code that it runs.
+ */
 export interface DaemonFeature {
   /** Loaded when the node becomes a manager. */
   readonly manager?: Loader<ManagerPart>

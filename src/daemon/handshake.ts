@@ -3,7 +3,10 @@ import type { Server as TlsServer } from 'node:tls'
 import type { ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import { refusedUpgrade } from '../client/upgrade-request.js'
 
-/** The API's listeners take a client through these steps before they admit it. */
+/**
+ * The steps before a client reaches the API's HTTP server: the TLS handshake, or a refusal. The API's listeners and the
+ * port for users share them.
+ */
 
 /** Applies only until a client is admitted. After that, the HTTP server's own timeouts apply. */
 export const handshakeTimeoutMs = 20_000

@@ -1,3 +1,6 @@
+// Chooses the container engine to use, and remembers that choice in `host-engine.json`. A node must keep using the
+// engine that has its tasks' containers, even if auto-detection would find another one after a restart.
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
@@ -83,7 +86,8 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
 
 /**
  * Returns the sockets at which `--engine auto` finds engines, in order. The user's Docker context comes first, because
- * rootless Docker, Colima and Docker Desktop each create one. A system service belongs to no user, and ignores it.
+ * rootless Docker, Colima and Docker Desktop each create one. A system service belongs to no user, so it ignores
+ * contexts.
  * @param ownSockets the sockets of this skepd, which the context may name too.
  */
 export function findEngineSockets(

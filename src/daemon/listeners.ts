@@ -26,6 +26,7 @@ type Accept = (socket: Socket) => void
 
 const SOL_SOCKET = 1
 const SO_PEERCRED = 17
+/** The content of `/proc/PID/loginuid` for a process without a login session: -1 as an unsigned 32-bit number. */
 const noLoginUid = '4294967295'
 
 /** Listens on all API addresses, and passes their connections to one shared HTTP server. */
@@ -89,7 +90,8 @@ export class Listeners {
   }
 
   /**
-   * Returns a server's connection handler. The server must be listening, or the type of a systemd socket is unknown.
+   * Returns a server's connection handler. The server must already be listening, because only then is it known whether
+   * a socket from systemd is a unix or a TCP socket.
    */
   async #getAcceptor(server: Server, socketName: SocketName): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
@@ -221,5 +223,8 @@ function findPeerLogin(
   return entry?.[1] ?? id
 }
 
-/** The process may have ended, and a container may have no /etc/passwd. */
+/**
+ * Returns '' if the file cannot be read, because the client's process may have ended, and a container may have no
+ * /etc/passwd.
+ */
 const readOrEmpty = (path: string) => tryOr('', () => readFileSync(path, 'utf8'))

@@ -5,6 +5,7 @@ export interface OptionSpec {
   /** The key in the configuration file, if it is not the flag. As in dockerd, lists have plural names there. */
   readonly configKey?: string
   readonly type: 'string' | 'boolean' | 'list' | 'number'
+  /** The placeholder for the flag's value in the help, such as `FILE`. */
   readonly value?: string
   /** For a numeric option, the smallest allowed value. If omitted, the minimum is 0. */
   readonly minimum?: number

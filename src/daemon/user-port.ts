@@ -22,7 +22,7 @@ import { handshakeTimeoutMs, refuse, createTlsAcceptor } from './handshake.js'
 export interface UserPortSettings {
   readonly host: string
   readonly port: number
-  /** The host names and addresses of the certificate. */
+  /** The host names and addresses for which the port's certificate is valid. */
   readonly names: readonly string[]
   readonly ca: NonNullable<Cluster['accessCa']>
 }
@@ -30,7 +30,10 @@ export interface UserPortSettings {
 /** The port renews its certificate after half of this time. */
 const certificateLifetimeMs = 30 * 86_400_000
 
-/** A manager's TLS port for users. It only authenticates them. `AccessCheck` decides what they may do. */
+/**
+ * A manager's TLS port for the users that `skep user add` creates. The swarm's label `skep.access.listen` opens it.
+ * This class only authenticates users, by their client certificates. `AccessCheck` decides what they may do.
+ */
 export class UserPort {
   /** Why the port is not open, although the swarm asks for it. */
   problem: string | undefined
@@ -122,7 +125,7 @@ export class UserPort {
       if (certificate === undefined) throw new Error('this port needs the certificate of a user')
       const fingerprint = computeFingerprint(certificate.publicKeyDer)
       const from = socket.remoteAddress?.replace(/^::ffff:/, '') ?? ''
-      // A user may have as many connections as a worker.
+      // The connection counter has limits only for nodes, so count the user like a worker node.
       if (this.#unauthenticated.proven(socket, { nodeId: fingerprint, role: 'worker', clusterId: '' }))
         this.#serve(socket, { name: certificate.subject.commonName ?? '', from, fingerprint })
       else socket.destroy()

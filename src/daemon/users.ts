@@ -11,8 +11,8 @@ import type { UserPort, UserPortSettings } from './user-port.js'
 const checkEveryMs = 1000
 
 /**
- * Keeps the port for users open while this node is a manager, with the settings from the swarm's labels. Returns a
- * function that closes it.
+ * Keeps the TLS port for users (`UserPort`) open while this node is a manager, with the settings from the swarm's
+ * labels. Returns a function that closes it.
  */
 export function serveUsers(env: Env, node: Node, hostname: string, port: UserPort): () => void {
   let cancel: (() => void) | undefined
@@ -21,6 +21,7 @@ export function serveUsers(env: Env, node: Node, hostname: string, port: UserPor
     cancel?.()
     if (!isStopped) cancel = env.after(delayMs, check)
   }
+  // Memoized, so that it subscribes only once to each manager instance.
   const follow = memoize((manager: Manager) => manager.onSettingsChanged(() => schedule(0)))
   const check = () => {
     const manager = node.localManager()

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 
 /**
  * The ballast is a directory of files that only reserve disk space. skepd deletes them one by one when a write finds
- * the disk full. One large file would free no inodes, and the process that filled the disk would take all of its space
- * at once.
+ * the disk full. It is not one large file, because deleting that would free hardly any inodes, and the process that
+ * filled the disk would take all the freed space at once.
  */
 const pieces = 128
 const maxPieceBytes = 128 * 1024
@@ -14,8 +14,9 @@ const maxPieceBytes = 128 * 1024
 const maxDiskFraction = 1 / 32
 
 /**
- * The fraction of the ballast that each kind of write may use up. So the agent cannot take the manager's space, and the
- * control loops cannot take the space that a restart of skepd or the removal of a service needs.
+ * The fraction of the ballast that each kind of write may use up. The fractions differ so that the agent (`node`)
+ * cannot take the manager's space, and the control loops cannot take the space that a restart of skepd or the removal
+ * of a service needs.
  */
 export const ballastFractions = { node: 0.5, manager: 0.75, start: 0.875, removal: 1 } as const
 
@@ -49,6 +50,7 @@ export async function refillBallast(directory: string, hasFreeSpace: () => boole
 export function releaseBallast({ directory, fraction }: BallastClaim): boolean {
   if (!existsSync(directory)) return false
   const { bavail, bsize, ffree, files } = statfsSync(directory)
+  // The disk counts as full once it has no more free bytes or inodes than the whole ballast would take.
   if (bavail * bsize > pieces * maxPieceBytes && (files === 0 || ffree > pieces)) return false
   const present = readdirSync(directory)
   const [piece] = present

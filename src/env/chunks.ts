@@ -4,7 +4,7 @@ export function splitIntoChunks<T>(items: readonly T[], size: number): readonly 
   return Array.from({ length: count }, (_, at) => items.slice(at * size, (at + 1) * size))
 }
 
-/** Passes chunks on, and shows each to `onChunk` first. */
+/** Yields the chunks unchanged, and calls `onChunk` with each one first. */
 export async function* observed(
   chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
   onChunk: (chunk: Buffer) => void,

@@ -2,11 +2,11 @@ import { Duplex } from 'node:stream'
 
 /**
  * Returns the two ends of a connection in memory. If one end is destroyed after it has sent everything and ended, the
- * other can still read it all. An error needs no listener.
+ * other end can still read all that data. An `error` event without a listener does not crash the process.
  *
  * Use this instead of Node's `duplexPair`, where the effect of `destroy` on the other end depends on the version.
- * @param cutOff creates the error that an end gets if the other is destroyed earlier. Without it, the input only ends,
- * as with TCP, and a cut-off stream looks complete.
+ * @param cutOff creates the error that an end gets if the other end is destroyed before it has sent everything. Without
+ * `cutOff`, the input simply ends, as with TCP, and a cut-off stream looks complete.
  */
 export function connectionPair(cutOff?: () => Error): readonly [Duplex, Duplex] {
   const near: End = new End(() => far, cutOff)
@@ -34,7 +34,8 @@ class End extends Duplex {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, written: () => void): void {
     const other = this.#other()
-    // An error would destroy this end, and with it the input that is still unread.
+    // If the other end is gone, drop the chunk silently. An error would destroy this end, and with it the input that is
+    // still unread.
     if (other.destroyed) setImmediate(written)
     else if (chunk.length === 0) written()
     else {

@@ -17,7 +17,8 @@ export interface DetachedProcess {
 }
 
 /**
- * Starts a process that outlives this one, and waits for its first output on stdout. It must write nothing later.
+ * Starts a process that outlives this one, and waits for its first output on stdout. The process must write nothing
+ * later, because this function closes its pipes.
  * @throws {Error} with the process's stderr if it exits before that.
  */
 export async function startDetached(env: Env, options: DetachedProcess): Promise<void> {

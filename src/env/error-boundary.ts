@@ -1,3 +1,7 @@
+// Keeps one broken object from stopping a control loop. A loop works on many keys, usually object IDs. If the work for
+// one key throws, an `ErrorBoundary` reports the error and retries that key later, while the loop continues with the
+// others.
+
 import { backoffMs, type Backoff } from './backoff.js'
 import type { Env } from './env.js'
 import { tryOr } from './expected-errors.js'
@@ -28,7 +32,9 @@ export interface FailureSink {
 }
 
 export interface BoundaryOptions {
-  /** Without it, errors pass through the boundary, because nobody would learn of them. */
+  /**
+   * Receives the failures. Without a sink, the boundary rethrows errors, because nobody would learn of them otherwise.
+   */
   readonly sink: FailureSink | undefined
   /** Makes the loop repeat the key's work. */
   readonly retry: (key: string) => void
@@ -84,8 +90,8 @@ export class ErrorBoundary {
   }
 
   /**
-   * Reports a failed batch. A single key gets the blame. The keys of a larger batch become suspects, and are retried at
-   * once, each alone.
+   * Reports a failed batch. If the batch has a single key, that key has failed. In a larger batch, the failing key is
+   * unknown, so all its keys become suspects. They are retried at once, each in a batch of its own.
    */
   failBatch(keys: readonly string[], error: unknown): void {
     for (const key of keys) {

@@ -3,8 +3,9 @@ import { Socket } from 'node:net'
 import type { Env } from './env.js'
 import { getSocket } from './paced-socket.js'
 
-// The API keeps a connection open after its client has stopped writing (a half-close). A full close looks the same
-// until the server next writes, and with a quiet container that may never happen.
+// Detects HTTP clients that have gone away. The API keeps a connection open after its client has stopped writing (a
+// half-close), because such a client may still wait for output. A full close looks the same until the server next
+// writes, and with a quiet container that may never happen.
 
 const probeEveryMs = 5000
 
@@ -19,7 +20,10 @@ export function onHalfClose(response: ServerResponse, listener: () => void): voi
   response.once('close', () => socket.off('end', listener))
 }
 
-/** Closes a hijacked connection once its client is gone. A client that has only ended its input keeps it. */
+/**
+ * Closes a hijacked connection once its client is gone. The connection stays open if the client has only ended its
+ * input.
+ */
 export function closeWhenGone(env: Env, request: IncomingMessage): void {
   const socket = getSocket(request)
   if (!(socket instanceof Socket)) return

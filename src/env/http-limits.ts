@@ -22,8 +22,8 @@ interface RequestLimits {
   /** If true, a client that half-closes the connection after its request still gets the response. */
   readonly allowHalfOpen?: boolean
   /**
-   * Decides from a connection's first bytes that it needs no pacing. Pacing makes a large upload 40 % more expensive.
-   * With this option, the server neither times out nor closes a connection that has sent nothing.
+   * Decides from a connection's first bytes that it needs no `PacedSocket`, which makes a large upload 40 % more
+   * expensive. With this option, the server neither times out nor closes a connection that has sent nothing.
    */
   readonly isTrusted?: (firstBytes: Buffer) => boolean
 }

@@ -1,8 +1,8 @@
 import type { Env } from './env.js'
 
 /**
- * A new object ID: 25 characters of `[0-9a-z]`.
- * 17 random bytes with the top bit set, in base 36 (always 27 digits), without first and last digit.
+ * Returns a new object ID: 25 characters of `[0-9a-z]`. It writes 17 random bytes in base 36, and drops the first and
+ * the last digit. The top bit is set, so that there are always 27 digits.
  * Behaviour: moby/swarmkit identity/randomid.go.
  */
 export function newId(env: Env): string {

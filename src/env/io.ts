@@ -15,7 +15,8 @@ export interface IoEnv extends Env {
   /**
    * Opens a SQLite file, or creates it with mode 0600. Its directory must exist.
    * @param schema statements that run at every open, so they must be idempotent.
-   * @param ballastFraction how much of the ballast it may use up on a full disk: one of `ballastFractions`. Default: none.
+   * @param ballastFraction how much of the reserved disk space (the ballast) the database may use up on a full disk:
+   * one of `ballastFractions`. Default: none.
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
   openDatabase(path: string, schema: readonly string[], ballastFraction?: number): Promise<Database>
@@ -51,7 +52,7 @@ export interface Files {
   read(path: string): string | undefined
   /**
    * @param start the offset of the first byte.
-   * @param reused a buffer for all chunks, each of which is then valid only until the next one is requested.
+   * @param reused a buffer to reuse for all chunks. Each chunk is then valid only until the next one is requested.
    */
   stream(path: string, start?: number, reused?: Buffer): AsyncIterable<Buffer>
   /** The file's size in bytes, or undefined if it does not exist. */

@@ -3,8 +3,8 @@ const maxStrings = 256
 
 /**
  * Caches the last result of a pure function for each first argument, and reuses it if the other arguments are identical
- * too. Objects are compared by identity, so they must be immutable. An object's result is kept for as long as it lives.
- * Do not pass the returned function to `map`, whose further arguments would defeat the cache.
+ * too. Objects are compared by identity, so they must be immutable. The result for an object is kept for as long as
+ * that object lives. Do not pass the returned function to `map`, whose further arguments would defeat the cache.
  */
 export function memoize<Key extends object | string, Rest extends readonly unknown[], Result>(
   compute: (key: Key, ...rest: Rest) => Result,

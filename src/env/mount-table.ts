@@ -1,3 +1,6 @@
+// Reads the kernel's mount table and `/etc/fstab`. A node uses them to tell whether a volume or host path is on its own
+// disk or on a network share, and whether such a share is mounted.
+
 import { readFile } from 'node:fs/promises'
 import { ignoring } from './expected-errors.js'
 
@@ -21,12 +24,19 @@ export function fileSystemsBelow(path: string, mountInfo: string): readonly stri
     .map(({ type }) => type)
 }
 
-/** Also finds a bind mount, which may have the device of its parent. @param path contains no links. */
+/**
+ * Whether a file system is mounted at `path`. Unlike a comparison of device numbers, this also finds a bind mount,
+ * which may have the device of its parent.
+ * @param path must not contain symbolic links.
+ */
 export function isMountPoint(path: string, mountInfo: string): boolean {
   return findMount(path, parseMounts(mountInfo)).mountPoint === path
 }
 
-/** Returns the type of the file system that should contain a path, but is not mounted. Empty if there is none. */
+/**
+ * Returns the type of the file system that should contain a path according to `fstab`, but is not mounted. Empty if
+ * there is none.
+ */
 export function findUnmountedFileSystem(path: string, mountInfo: string, fstab: string): string {
   const wanted = Array.from(
     fstab.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
@@ -43,7 +53,10 @@ const contains = (directory: string, path: string) =>
 const unescaped = (path = '') =>
   path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8)))
 
-/** A full host has hundreds of mounts, and a search for writers asks about the paths of all its containers. */
+/**
+ * Caches the last parsed table. A busy host has hundreds of mounts, and one check may look up the paths of all its
+ * containers.
+ */
 let lastParsed: { readonly mountInfo: string; readonly mounts: readonly Mount[] } | undefined
 
 function parseMounts(mountInfo: string): readonly Mount[] {

@@ -2,7 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 
-/** The most bytes that the HTTP parser gets at once. It cannot be interrupted, and they may hold hundreds of requests. */
+/**
+ * The most bytes that the HTTP parser gets at once. The parser cannot be interrupted, and even this many bytes may hold
+ * hundreds of requests.
+ */
 const sliceBytes = 16 * 1024
 /** After this many bytes, a connection waits for the next turn of the event loop. */
 const maxBytesPerTurn = 4 * sliceBytes
@@ -10,8 +13,8 @@ const maxBytesPerTurn = 4 * sliceBytes
 type Written = (error?: Error | null) => void
 
 /**
- * A connection as an HTTP server sees it. It passes on the client's bytes in slices. Node.js would otherwise parse
- * megabytes of tiny requests or chunks from one connection in a single turn of the event loop.
+ * Wraps a client's connection for an HTTP server, and passes on the client's bytes in small slices. Node.js would
+ * otherwise parse megabytes of tiny requests or chunks from one connection in a single turn of the event loop.
  */
 export class PacedSocket extends Duplex {
   readonly socket: Socket

@@ -3,7 +3,8 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /**
- * Defined only in the standalone download of `skep`. That has no package, so any `package.json` near it is unrelated.
+ * The bundler defines this constant only in the standalone download of `skep`. That file belongs to no npm package, so
+ * any `package.json` near it is unrelated.
  */
 declare const downloadedVersion: string | undefined
 

@@ -30,7 +30,7 @@ const allSignals = Buffer.alloc(128, 0xff)
 
 const socketpair = cFunction('int', 'socketpair', 'int, int, int, void *')
 const waitpid = cFunction('int', 'waitpid', 'int, void *, int')
-// These return an error number, and never -1.
+// The `posix_spawn` functions return an error number instead of -1, so `cFunction` does not throw for them.
 const posixSpawn = cFunction(
   'int',
   'posix_spawn',
@@ -67,7 +67,8 @@ export async function runProcess(
   const closeStreams = () => {
     for (const stream of [stdin, stdout, stderr]) stream.destroy()
   }
-  // The timer repeats to keep the event loop alive until the exit, which a signal's listener does not.
+  // This is an interval, so that it keeps the event loop alive until the process has exited. The SIGCHLD listener alone
+  // would not.
   const timer = setInterval(() => {
     // The kernel does not reuse the PID before `reapExited` has seen the exit.
     if (running.has(pid)) process.kill(pid, 'SIGKILL')
@@ -121,7 +122,7 @@ function spawn(
   env: NodeJS.ProcessEnv,
   stdio: readonly number[],
 ): number {
-  // C would silently end the string there.
+  // C would silently cut an argument off at a NUL character.
   if (argv.some((word) => word.includes('\0'))) throw new SystemCallError('spawn', constants.errno.EINVAL)
   const attributes = Buffer.alloc(opaqueBytes)
   initAttributes(attributes)

@@ -53,8 +53,8 @@ export const systemFiles: Files = {
 }
 
 /**
- * Merges small chunks, to save system calls. Each batch is valid only until the next one: with a new buffer for each, V8
- * would collect the whole heap every few megabytes.
+ * Merges small chunks, to save system calls. Each batch is valid only until the next one, because they share a buffer.
+ * With a new buffer for each batch, V8 would collect the whole heap every few megabytes.
  */
 async function* inBatches(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const batch = Buffer.allocUnsafe(batchBytes)

@@ -28,7 +28,7 @@ export const systemNetwork: TlsNetwork = {
 
 /**
  * Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied.
- * @param directory the directory of the ballast, if the process keeps one.
+ * @param directory the directory of the reserved disk space (see `ballast.ts`), if the process keeps any.
  */
 export function withSystemIo(env: Env, directory?: string): IoEnv {
   return {

@@ -17,11 +17,15 @@ export interface TarEntry {
   readonly content: AsyncIterable<Buffer>
 }
 
-/** tar-stream copies all global PAX records for each PAX header, so a few megabytes could keep it busy for minutes. */
+/**
+ * Limits for reading an archive. tar-stream copies all global PAX records for each PAX header, so a few megabytes could
+ * keep it busy for minutes.
+ */
 const limits = { bytesBetweenFiles: 32 * 1024, bytesAtOnce: 64 * 1024, paxRecords: 100 }
 
 /**
- * Yields an archive of files that only their owner may read. It takes the next file once it has read the last one.
+ * Yields an archive of files that only their owner may read. It takes the next item of `files` only after it has read
+ * the previous one completely.
  * @throws during iteration, if a file's pieces throw, or do not add up to its size.
  */
 export async function* writeTar(files: Iterable<TarFile>, mtimeMs = 0): AsyncGenerator<Buffer> {

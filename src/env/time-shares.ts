@@ -17,8 +17,9 @@ interface Account {
 }
 
 /**
- * Divides the time of the event loop among clients. Each iteration of the loop runs at most one turn, so that all other
- * work runs between two turns. The client that has used the least time goes first.
+ * Divides the time of the event loop fairly among untrusted clients. A turn runs one waiting callback of one client.
+ * Each iteration of the event loop runs at most one turn, so that the daemon's other work can run between any two
+ * turns. The client that has used the least time goes first.
  */
 export class TimeShares {
   readonly #env: Env
@@ -73,7 +74,8 @@ export class TimeShares {
       this.#accounts.set(served, account)
       account.waiting.shift()?.()
     })
-    // Node.js runs all promise and `nextTick` callbacks between two deferred functions, and nothing else.
+    // This second callback measures the turn. Between two deferred functions, Node.js runs all promise and `nextTick`
+    // callbacks and nothing else, so the time in between belongs to the client.
     this.#env.defer(() => {
       this.#isScheduled = false
       if (served === undefined) return

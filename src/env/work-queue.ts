@@ -15,13 +15,16 @@ export interface Reporting {
 const backoffsRemembered = 10
 
 /**
- * The keys, usually IDs, that a controller must look at. A key is ready at most once, however often it is added. It
+ * The keys, usually IDs, that a control loop must reconcile. A key is ready at most once, however often it is added. It
  * can also wait for a timer, or run in the background. The model is the workqueue of Kubernetes' client-go.
  *
  * Iteration yields the ready keys, oldest first.
  */
 export class WorkQueue implements Iterable<string> {
-  /** Catches the errors of each key's work, and adds the key again after its backoff. `forget` does not end that. */
+  /**
+   * Catches the errors of each key's work, and adds the key again after its backoff. `forget` does not cancel such a
+   * retry.
+   */
   readonly errors: ErrorBoundary
   readonly #reporting: Reporting | undefined
   readonly #env: Clock

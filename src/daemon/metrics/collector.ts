@@ -2,7 +2,7 @@ import type { Counter, Gauge } from 'prom-client'
 import type { Env } from '../../env/env.js'
 import type { Backend } from '../../routes/backend.js'
 
-/** Sets gauges just before a scrape reads them. They start each scrape without values. */
+/** Sets gauges just before a scrape reads them. All gauges are reset before each scrape. */
 export type Collect = (env: Env, backend: Backend) => void | Promise<void>
 
 /** Creates a group of related gauges, and returns the function that updates them. */

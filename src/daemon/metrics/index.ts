@@ -46,7 +46,8 @@ export class Metrics {
   /** Returns all metrics in the Prometheus text format, merged with the engine's own (`enginePage`). */
   text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
     return this.#scrapes.run(async () => {
-      // This comes first, because it computes the services' states in slices. The problems then find them cached.
+      // Format the services' series first. That computes the services' states without blocking the event loop, and
+      // caches them for `problemMetrics`, which would otherwise compute them all at once.
       const serviceText = await formatServiceSeries(env, backend.swarm.localManager())
       this.#gauges.resetMetrics()
       for (const collect of this.#collects) await collect(env, backend)

@@ -70,7 +70,8 @@ export class DatabaseConnection {
     const failure = broken ?? this.#tryCommit(writes)
     const failures = new Map<number, SqlFailure>()
     if (failure === undefined) return failures
-    // Unless the disk is at fault, each write gets a transaction of its own, so that the good ones succeed.
+    // The shared transaction has failed. Unless the disk is at fault, retry each write in a transaction of its own, so
+    // that the good ones succeed.
     const failsAll = writes.length === 1 || (broken === undefined && diskFault.test(failure.code))
     for (const [position, write] of writes.entries()) {
       const own = failsAll ? failure : this.commit([write]).get(0)

@@ -22,7 +22,7 @@ export interface DatabaseOptions {
   /** Statements that run at every open, so they must be idempotent (`CREATE TABLE IF NOT EXISTS …`). */
   readonly schema: readonly string[]
   readonly log?: Logger
-  /** The part of the ballast that the database may use if the disk is full. */
+  /** The part of the reserved disk space (see `ballast.ts`) that the database may use if the disk is full. */
   readonly ballast?: BallastClaim | undefined
 }
 

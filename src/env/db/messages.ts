@@ -1,3 +1,5 @@
+// The messages between `DatabaseThread`, on the main thread, and the worker thread that owns the SQLite connection.
+
 import type { SqlOp, SqlRow } from './sql.js'
 
 export type DatabaseRequest =

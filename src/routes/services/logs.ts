@@ -104,8 +104,7 @@ function absenceNotice(env: Env, view: View, location: TaskLocation): TaskLogMes
 }
 
 /**
- * Nodes send log times as 64-bit nanoseconds, which end in the year 2262. A later `since` could not be encoded, and
- * would end the node's session.
+ * Nodes send log times as 64-bit nanoseconds, which end in the year 2262. A later `since` would end the node's session.
  */
 const latestSinceMs = 9.2e12
 
