@@ -1,4 +1,5 @@
-// The socket through which `skep migrate` reaches the migration service. Only root can use it.
+// The Unix socket through which the `skep migrate` command reaches this host's migration service, a separate process
+// that carries out the migration from Docker's swarm mode to Skep. Only root can use the socket.
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
@@ -40,6 +41,7 @@ export async function serveControlSocket(path: string, service: Served): Promise
   })
   limitRequests(server)
   rmSync(path, { force: true })
+  // Create the socket with mode 0600, so that other users can never connect, not even briefly.
   const umask = process.umask(0o177)
   server.listen(path)
   process.umask(umask)

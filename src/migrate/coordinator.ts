@@ -1,3 +1,7 @@
+// `skep migrate` moves a running Docker swarm to Skep, host by host. It has three operations, called "orders": `switch`
+// (to Skep), `undo` (back to Docker), and `finish` (delete Docker's saved state). The manager on which the user runs
+// the command coordinates the order, and tells the other hosts which steps to run. See DESIGN.md.
+
 import { join } from 'node:path'
 import { inTime } from '../env/deadline.js'
 import { newId } from '../env/id.js'
@@ -177,6 +181,8 @@ export class Coordinator {
     const { env, settings } = this.#host
     const coordinatorId = await this.#peers.ownNodeId()
     const head = { id: newId(env), goal: request.goal, coordinatorId }
+    // The plan of a migration that has already begun: the coordinator has it in its order, other hosts in their
+    // journal.
     const known =
       readJsonFile(env.files, this.#path, orderShape) ?? readJournal(env.files, settings.directory)
     if (known === undefined) {
@@ -218,6 +224,7 @@ export class Coordinator {
         : []
       skep = { objects, replicaData }
     }
+    // No host has stopped its tasks yet, so the undo can leave most services untouched.
     const isEarly = [...responses.inventories.values()].every(({ phase }) =>
       ['docker', 'prepared'].includes(phase),
     )

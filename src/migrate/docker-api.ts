@@ -19,7 +19,8 @@ export interface DockerApi {
 const defaultTimeoutMs = 60_000
 
 /**
- * @param socketPath returns the socket's current path. It is called per request, because migration moves dockerd's
+ * Returns a client for the daemon on a Unix socket.
+ * @param socketPath returns the socket's current path. It is called per request, because the migration moves dockerd's
  * socket.
  */
 export function apiAt(socketPath: () => string): DockerApi {

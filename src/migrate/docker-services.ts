@@ -1,4 +1,8 @@
-// The part of an undo that makes Docker start each task again, on the node that has its data. See DESIGN.md.
+// The part of `skep migrate --undo` that makes Docker's swarm start each task again, on the node that has its data.
+// Docker's scheduler ignores local volumes, so the undo pins each such service to its nodes with constraints. That
+// update overwrites the service's `PreviousSpec`, so the undo then restores it, to keep `docker service rollback`
+// working. Each action is recorded in the undo's `Order` under a name, such as `pin`, so that it runs only once. See
+// DESIGN.md.
 import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../env/env.js'
 import { normaliseServiceSpec } from '../manager/control/services/normalise.js'
@@ -29,7 +33,10 @@ import {
 
 /** How long to wait for Docker to replace or schedule tasks. A task may be stuck for unrelated reasons. */
 const placementTimeoutMs = 30_000
-/** Docker's API does not show whether the orchestrator has seen an update. It needs a few milliseconds. */
+/**
+ * How long to wait for Docker's orchestrator to react to an update. The API does not show when it has, but it needs
+ * only a few milliseconds.
+ */
 const orchestratorMs = 1000
 
 const getConfigName = ({ serviceId }: ServicePlacement) => `skep-undo-${serviceId}`
@@ -39,8 +46,9 @@ const normalised = (TaskTemplate: TaskSpec = {}) => normaliseServiceSpec({ TaskT
 /**
  * Changes Docker's services. It edits their raw specs, because a newer Docker may have fields that Skep lacks.
  *
- * Docker never schedules a task that waits through an update which does not replace it. So each service's last update
- * while the nodes are paused must create all its waiting tasks.
+ * It works around a flaw of Docker: if a service is updated while one of its tasks is pending, and the update does not
+ * replace that task, the task is never scheduled. So each service's last update while the nodes are paused must create
+ * all its pending tasks.
  */
 export class DockerServices {
   readonly #env: Env
@@ -53,7 +61,10 @@ export class DockerServices {
     this.#order = order
   }
 
-  /** Pins a service to its data while all nodes are paused. A service with data on several nodes is scaled to zero. */
+  /**
+   * Constrains a service to the nodes that have its data. All nodes must be paused. A service with data on several
+   * nodes is scaled to zero, and `scaleUp` later starts its replicas one by one.
+   */
   async pin(placement: ServicePlacement): Promise<void> {
     await this.#once('choose', placement, async () => {
       if (await this.#needsUpdate(placement))
@@ -109,7 +120,8 @@ export class DockerServices {
     await each('seal', async (placement) => {
       if (!this.#hasDone('emptied', placement)) return
       await this.#scaleUp(placement, 'rescale')
-      // A rollback must not remove a replica.
+      // Repeat the last update, so that the previous spec has the full replica count too. Otherwise a rollback would
+      // scale the service down.
       await this.#update(placement, (await this.#pinned(placement, placement.replicas)).Spec)
     })
   }
@@ -143,7 +155,10 @@ export class DockerServices {
     await this.#order.until(async () => !(await this.#tasks(placement)).some(isDesired))
   }
 
-  /** Runs `work` until it succeeds or a user has removed the service, and saves that under `name`. */
+  /**
+   * Runs `work` until it succeeds or a user has removed the service, and then records `name` as done for this service.
+   * Without `work`, it only sets that flag.
+   */
   #once(
     name: string,
     { serviceId }: ServicePlacement,
@@ -165,7 +180,7 @@ export class DockerServices {
   }
 
   async #needsUpdate(placement: ServicePlacement): Promise<boolean> {
-    // Another manager's undo has begun to change this service.
+    // If the specs are already saved, an earlier undo on another manager has begun to change this service.
     if ((await tolerating([404], this.#savedSpecs(placement))) !== undefined) return true
     const { Spec } = await this.#read(placement)
     // If no host has stopped its tasks, only a service with a crashed task needs a constraint. A pending task is the
@@ -195,7 +210,10 @@ export class DockerServices {
     return JSON.parse(Buffer.from(config.Spec.Data, 'base64').toString()) as ServiceSpecs
   }
 
-  /** Returns the saved specs with their constraints. Without a previous spec to keep, both are the current one. */
+  /**
+   * Returns the saved current and previous specs, with the constraints added. If there is no previous spec to keep,
+   * both results are the current spec.
+   */
   async #pinned(placement: ServicePlacement, replicas: number): Promise<Required<ServiceSpecs>> {
     const saved = await this.#savedSpecs(placement)
     const previous = keepsPreviousSpec(placement) ? (saved.PreviousSpec ?? saved.Spec) : saved.Spec
@@ -206,12 +224,15 @@ export class DockerServices {
   }
 
   /**
-   * Docker's API cannot set a previous spec. So this updates the service to it and back, while the nodes are paused.
+   * Sets a service's previous spec. Docker's API cannot do that directly, so this updates the service to the previous
+   * spec and back, while the nodes are paused.
+   * @param isPlaced whether the service's tasks already have nodes.
    */
   async #restorePrevious(placement: ServicePlacement, isPlaced: boolean): Promise<void> {
     const { Spec, PreviousSpec } = await this.#pinned(placement, placement.replicas)
     if (this.#hasDone('emptied', placement)) return this.#empty(placement, Spec)
-    // A rollback swaps the two specs just as well, and follows `RollbackConfig` instead of `UpdateConfig`.
+    // If the service's `UpdateConfig` would keep tasks of the previous spec alive, return with a rollback instead of an
+    // update. That swaps the two specs just as well, but follows `RollbackConfig`.
     const rollsBack =
       isPlaced &&
       !dropsOldTasks(Spec.UpdateConfig) &&
@@ -222,7 +243,7 @@ export class DockerServices {
       throw error
     })
     if (refusal === undefined) {
-      // The second update would miss a task that the first creates at the same moment.
+      // Let Docker finish creating the tasks of the first update. Otherwise the second update could miss one.
       await sleep(this.#env, orchestratorMs)
       await this.#update(placement, Spec, rollsBack ? '&rollback=previous' : '')
       if (await this.#settles(placement)) return
@@ -238,8 +259,9 @@ export class DockerServices {
   }
 
   /**
-   * Waits until all waiting tasks have the service's spec, and for the tasks that are stopping: after two updates in a
-   * row, Docker no longer makes a new task wait for the one that used its data.
+   * Waits until the service's old tasks have stopped, and all its pending tasks have the current spec. The first wait
+   * is needed because, after two updates in a row, Docker no longer makes a new task wait for the old one that uses the
+   * same data.
    * @returns false if a task with another spec still waits.
    */
   async #settles(placement: ServicePlacement): Promise<boolean> {
@@ -265,7 +287,7 @@ export class DockerServices {
     return this.#waitFor(async () => (await this.#tasks(placement)).filter(isPlaced).length >= replicas)
   }
 
-  /** Resolves with false after the timeout. */
+  /** Polls `condition`. Resolves with true once it holds, or with false after the timeout. */
   async #waitFor(condition: () => Promise<boolean>, timeoutMs = placementTimeoutMs): Promise<boolean> {
     let isMet = false
     async function check(): Promise<boolean> {

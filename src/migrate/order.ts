@@ -70,8 +70,8 @@ const skipWarnings: Readonly<Record<Goal, (host: PlannedHost) => string>> = {
 }
 
 /**
- * A migration operation in progress (migrate to Skep, undo or finish). It retries each action until it succeeds, and
- * records completed actions on disk so that they are never repeated.
+ * An "order": a migration operation in progress (switch to Skep, undo or finish), on the manager that coordinates it.
+ * It retries each action until it succeeds, and records completed actions on disk so that they are never repeated.
  */
 export class Order {
   readonly #env: Env

@@ -61,12 +61,13 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
     await order.steps(host, 'check-containers')
     order.show('done', [host])
   })
-  // The probes need the other hosts.
+  // Probe the network only after all hosts have switched, because the probes go to the other hosts.
   await order.onEachHost((host) => order.steps(host, 'check-network'))
   order.show('done')
   return []
 }
 
+/** Returns all hosts to Docker's swarm, and starts each task on the node that has its data. */
 export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promise<void> {
   await order.onEachHost((host) => order.steps(host, 'recall'))
   await order.onEachHost((host) => order.steps(host, 'pause-skep'), order.hosts.filter(isManager))

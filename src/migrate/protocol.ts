@@ -46,7 +46,10 @@ const HostSchema = Type.Object({
 })
 export type PlannedHost = Spec<typeof HostSchema>
 
-/** The swarm stores these, and they become mounts. */
+/**
+ * The anonymous volumes of a container. Validated strictly, because a host's report of them ends up as mounts in the
+ * swarm's store.
+ */
 const anonymousVolumes = Type.Array(
   Type.Object({
     name: Type.String({ pattern: volumeNamePattern.source }),
@@ -71,7 +74,10 @@ const PlacementSchema = Type.Object({
   slots: Type.Array(Type.Integer()),
   /** The service's anonymous volumes. Empty unless it has exactly one task. */
   volumes: anonymousVolumes,
-  /** When an undo can keep the target of `docker service rollback`: `on-one-node` means that all data is on one node. */
+  /**
+   * Whether an undo can preserve the service's previous spec, for `docker service rollback`. `on-one-node` means only
+   * if all the service's data is on one node.
+   */
   keepsPrevious: Type.Enum(['always', 'on-one-node', 'never']),
 })
 export type ServicePlacement = Spec<typeof PlacementSchema>

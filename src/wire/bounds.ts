@@ -90,8 +90,8 @@ function getRange(format = ''): { readonly minimum: number; readonly maximum: nu
 }
 
 /**
- * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields are not harmless:
- * Go ignores case when it decodes JSON, so a client would read a stray `targetport` as `TargetPort`.
+ * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields can do harm: Go
+ * ignores case when it decodes JSON, so a client would read a stray `targetport` as `TargetPort`.
  */
 export function plain(schema: TSchema, value: unknown): unknown {
   return plainValue(schema, value)
@@ -130,5 +130,8 @@ function plainObject(
   return isSame ? fields : Object.fromEntries(kept)
 }
 
-/** The fields of a `DataMarker` that both a directory and a task's status have, apart from its ID. */
+/**
+ * Skep writes a marker (`DataMarker`) into the extended attributes of each data directory, to recognize that copy of
+ * the data later. These are its fields, apart from its ID, for both volume inspections and task statuses.
+ */
 export const markerFields = { atMs: Time, nodeId: Type.Optional(Id), oldSinceMs: Type.Optional(Time) }

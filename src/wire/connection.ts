@@ -81,7 +81,7 @@ export const CloseCode = {
   NodeRemoved: 4410,
   /** The node should connect to another manager. */
   Elsewhere: 4421,
-  /** The two sides belong to different epochs. */
+  /** The two sides run incompatible generations of Skep (their `epoch` differs). */
   Version: 4426,
   /** The node has opened too many sessions in a short time. */
   RateLimit: 4429,

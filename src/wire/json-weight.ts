@@ -1,6 +1,9 @@
 import { badRequest } from '../model/errors.js'
 
-/** Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length. */
+/**
+ * Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length.
+ * Managers weigh a node's message before they parse it, so that a hostile node cannot block their event loop.
+ */
 
 /** The limit for JSON nesting. Valid messages from nodes are fewer than ten levels deep. */
 const maxDepth = 32
@@ -78,6 +81,7 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
   return weight
 }
 
+/** A node in a trie of field names. Each path from the root is one sequence of names that an object has had. */
 interface Names {
   readonly name: string
   readonly next: Map<string, Names>

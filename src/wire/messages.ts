@@ -38,6 +38,7 @@ const opaque = <T>() => Type.Unsafe<T>({ type: 'object' })
 
 const TaskStateSchema = Type.Unsafe<TaskState>({ enum: Object.values(TaskState) })
 
+/** Whether a running task is still waiting for its container to listen on a port, or has given up waiting. */
 const PortWaitSchema = Type.Union([
   Type.Object({ kind: Type.Literal('starting'), namesNoPort: Type.Optional(Type.Literal(true)) }),
   Type.Object({
@@ -53,6 +54,10 @@ const PortWaitSchema = Type.Union([
   }),
 ])
 
+/**
+ * The state of the data in a task's mounts, as its node has found it. Each `index` is a position in the task's list of
+ * mounts.
+ */
 const DataReportSchema = Type.Object({
   localMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
   shareMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
@@ -320,6 +325,7 @@ const LoopErrorsSchema = Type.Unsafe<readonly LoopError[]>(
   }),
 )
 
+/** The facts that a node reports about itself, in `hello` and again in `description` whenever they change. */
 const nodeFacts = {
   description: DescriptionSchema,
   /** Absent if the node takes no part in overlay networks. */
@@ -334,7 +340,7 @@ export const agentMessageSchemas = {
   /** The first message of a session. */
   hello: Type.Object({
     type: Type.Literal('hello'),
-    /** The node's `epoch`. */
+    /** The node's `epoch`: the generation of Skep's protocol and data format. It must match the manager's. */
     protocol: WholeNumber,
     build: Type.Optional(
       Type.Object({ release: Type.String({ maxLength: 64 }), clusterVersion: WholeNumber }),
@@ -355,7 +361,7 @@ export const agentMessageSchemas = {
   /** The node is leaving permanently or for a long time, so its tasks should be rescheduled now. */
   leave: Type.Object({
     type: Type.Literal('leave'),
-    /** Why the node's engine is down, as the status message of the node. Absent if the node leaves the swarm. */
+    /** Why the node's engine is down. It becomes the node's status message. Absent if the node leaves the swarm. */
     reason: Type.Optional(Lines(maxStatusTextLength)),
   }),
   /** The daemon is shutting down gracefully. */
@@ -369,7 +375,10 @@ export const agentMessageSchemas = {
     query: WholeNumber,
     names: Type.Array(Type.String({ maxLength: 512 }), { maxItems: maxImageNames }),
   }),
-  /** `skep prune` has deleted these stored images. If the message is lost, the next sweep reveals that too. */
+  /**
+   * `skep prune` has deleted these images from the node's own image store. The message may be lost, because the
+   * leader's next periodic check of the stored images finds that out too.
+   */
   'images-pruned': Type.Object({
     type: Type.Literal('images-pruned'),
     digests: Type.Array(DigestSchema, { maxItems: maxImageNames }),

@@ -126,7 +126,7 @@ const ServiceSchema = Type.Unsafe<DataPathService>(
   }),
 )
 
-/** The changes to the table of one network. */
+/** The changes to one network's table, which lists the network's services and task endpoints. */
 const NetworkChangeSchema = Type.Object({
   id: Type.String(),
   /** If present, the node discards its table for this network and starts a new one. */
@@ -183,7 +183,10 @@ const SitesSchema = Type.Unsafe<Sites>(
 /** The network messages from a manager to an agent. */
 export const networkManagerSchemas = {
   'network-tables': NetworkTablesSchema,
-  /** Replaces the routes and certificates for the node's proxies. It has none after the last proxy has stopped. */
+  /**
+   * Replaces the HTTP routes and TLS certificates for Skep's reverse proxies on this node. `sites` is absent once the
+   * node's last proxy has stopped.
+   */
   sites: Type.Object({ type: Type.Literal('sites'), sites: Type.Optional(SitesSchema) }),
 }
 

@@ -155,7 +155,7 @@ function servesSoFar(tx: Tx, deployment: Attempted): boolean {
   return services.every((service) => hasNamedRelease(tx, deployment, service) && serves(service))
 }
 
-/** What `deployStack` has just done, as input for the history. */
+/** The outcome of `deployStack`, as input for the history. */
 interface Deployed {
   /** The random part of the run's ID. */
   readonly nonce: string

@@ -1,3 +1,6 @@
+// Reads a node's certificate, keys and addresses from Docker's swarm directory (`/var/lib/docker/swarm`), so that the
+// node keeps its identity when it migrates to Skep.
+
 import { createPrivateKey, type KeyObject } from 'node:crypto'
 import { join } from 'node:path'
 import Type, { type Static } from 'typebox'

@@ -1,3 +1,6 @@
+// Reads secrets, registry logins and the root CA's key from the Raft files of a Docker manager. The migration to Skep
+// needs them, and Docker's API never returns them.
+
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { Files } from '../../env/io.js'
@@ -21,6 +24,7 @@ export interface HiddenData {
   readonly removedNodes: ReadonlyMap<string, number | undefined>
 }
 
+// etcd's numbers for a WAL record that holds a Raft entry, and for an entry that is not a membership change.
 const entryRecord = 2
 const normalEntry = 0
 

@@ -1,3 +1,5 @@
+// Decodes and decrypts the records in the Raft files of Docker's swarm mode, for `raft-data.ts`.
+
 import { secretbox } from '@noble/ciphers/salsa.js'
 import protobuf from 'protobufjs'
 import { errorText, wrongState, type SwarmError } from '../../model/errors.js'

@@ -1,3 +1,6 @@
+// Before it plans a switch, undo or finish, the coordinating manager asks each host for its inventory: its containers,
+// volumes and settings, and anything that would block the operation. This file builds that response.
+
 import { lstatSync, statSync } from 'node:fs'
 import { parseCertificate } from '../../ca/index.js'
 import { readMountInfo } from '../../env/mount-table.js'

@@ -20,7 +20,7 @@ const JournalSchema = Type.Object({
   gatewayBridge: Type.Optional(GatewayBridgeSchema),
   /** The standalone containers that the migration has suspended, oldest first. */
   suspended: Type.Array(StandaloneSchema),
-  /** The standalone containers that it has started again, and must still check. */
+  /** The standalone containers that the migration has started again, and must still check. */
   started: Type.Array(StandaloneSchema),
   hasStoppedTasks: Type.Boolean(),
 })

@@ -1,4 +1,6 @@
-// Sends the probes of `skep doctor`: before the switch from Docker's containers, and afterwards from Skep's.
+// Tests this host's container networking around a migration, with the probe packets of `skep doctor`. It probes from
+// Docker's containers before the switch, and from Skep's afterwards. So the user can tell an existing network fault
+// from one that the migration has caused.
 import Type from 'typebox'
 import { groupBy } from '../../env/group-by.js'
 import { tunnelPort } from '../../model/networks/data-path.js'
@@ -59,7 +61,7 @@ export async function probeBeforeSwitch(
   }
 }
 
-/** Describes the failed probes of this host's skepd. The coordinator adds the host's name. */
+/** Has this host's skepd run its probes, and describes those that failed. The coordinator adds the host's name. */
 export async function probeAfterSwitch({ skepd }: HostContext): Promise<readonly string[]> {
   const { nodes } = await skepd.get('/skep/v1/doctor', examinationShape)
   return nodes
@@ -71,7 +73,7 @@ export async function probeAfterSwitch({ skepd }: HostContext): Promise<readonly
 /** Inspects a network. `namespace` is that of one of its containers on this host. */
 async function readNetwork(dockerd: DockerApi, ref: string) {
   const network = await tolerating([404], dockerd.get(`/networks/${ref}?verbose=true`, networkShape))
-  // Docker also lists its load balancers, under names that are no container IDs.
+  // Skip Docker's load balancers, which it lists here too, under keys that are not container IDs.
   const id = Object.keys(network?.Containers ?? {}).find((id) => /^[0-9a-f]{64}$/.test(id))
   const container = id && (await tolerating([404], dockerd.get(`/containers/${id}/json`, containerShape)))
   return { ...network, namespace: container ? container.NetworkSettings.SandboxKey : undefined }
@@ -91,7 +93,10 @@ async function planOverlayProbes(dockerd: DockerApi, networkId: string): Promise
   })
 }
 
-/** Nothing listens on this port yet, so a host refuses the datagram unless a firewall drops it first. */
+/**
+ * Builds probes for the WireGuard port of other nodes. Nothing listens there yet, so an ICMP "port unreachable" shows
+ * that the path is open, and silence suggests that a firewall drops the packet.
+ */
 const tunnelProbes = (peers: readonly string[]): readonly PathProbe[] =>
   peers
     .filter((address) => !isIpv6(address))

@@ -1,4 +1,5 @@
-// Prepares the swarm state that skepd will start from, while Docker's swarm is still running.
+// Prepares the swarm state that skepd will start from, while Docker's swarm is still running. The state goes into a
+// staging directory, which a later step of the migration renames into place.
 import { KeyReadWriter, certificateIdentity } from '../../ca/index.js'
 import { splitIntoChunks } from '../../env/chunks.js'
 import { newId } from '../../env/id.js'
@@ -86,7 +87,8 @@ export function nodeState(
   return {
     listenAddr,
     advertiseAddr: managerAddr,
-    // Docker saves only the resolved address. With the name of its interface, skepd finds the next one if it changes.
+    // Docker saves only the resolved address. Store its interface's name instead, so that skepd follows the interface
+    // if the address changes.
     advertiseFrom: interfaces.find(({ addresses }) => addresses.includes(advertised))?.name ?? advertised,
     // By default, Docker sends overlay traffic to a node's advertised address, whereas Skep uses the address that the
     // managers see it connect from. If the two differ, set the advertised one explicitly to keep Docker's behaviour.
@@ -126,7 +128,8 @@ export async function writeToStore(store: Store, { objects, idle }: SwarmContent
   await writeEach([...latestByReplica.values()], (tx, task) =>
     recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
   )
-  // If several nodes have a copy, nothing shows which one is right. The user must choose.
+  // Record where the data of idle services (such as those scaled to zero) is. Skip a volume that several nodes have,
+  // because nothing shows which copy is right. The user must choose.
   await writeEach(idle, (tx, { service, volume, nodeIds: [nodeId, ...others] }) => {
     if (nodeId === undefined || others.length > 0) return
     const { id, users } = ensureCopy(tx, volume, nodeId)

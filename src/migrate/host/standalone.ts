@@ -1,4 +1,6 @@
-// Carries this host's standalone (non-task) containers through the restart of the engine, in both directions.
+// A migration restarts the container engine, both when it switches to Skep and when it is undone. This file stops the
+// host's standalone containers (those that are not swarm tasks) beforehand, and starts them again afterwards, with
+// their restart policies and swarm networks.
 import Type, { type Static } from 'typebox'
 import { sleep, type Env } from '../../env/env.js'
 import { Shape } from '../../model/validation/shape.js'
@@ -46,11 +48,14 @@ const InspectSchema = Type.Object({
 const inspectShape = new Shape(InspectSchema)
 type Inspected = Static<typeof InspectSchema>
 
-/** The settings of a container that the migration changes, and the host must remember. */
+/**
+ * The settings of a container that the migration changes temporarily. The host keeps them in its journal, to restore
+ * them.
+ */
 export const StandaloneSchema = Type.Object({
   id: text,
   name: text,
-  /** True if it ran before the migration, and can run afterwards. */
+  /** True if the container must be started again: it ran before the migration, and can run afterwards. */
   returns: Type.Boolean(),
   /** True if it is in a swarm network, or shares a namespace with a container that is. */
   needsSwarm: Type.Boolean(),
@@ -77,7 +82,10 @@ const listStandalone = async (engine: DockerApi, status: readonly string[]) =>
     .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
     .reverse()
 
-/** Lists a container's endpoints. `request` is set on those that Skep made, whose `key` may not be the network's name. */
+/**
+ * Lists a container's network endpoints. `request` is set on the endpoints that Skep made. Their `key` may differ from
+ * the swarm network's name, which is in `network`.
+ */
 const listEndpoints = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
   Object.entries(Networks).map(([key, endpoint]) => {
     const request = getEndpointRequest(endpoint)
@@ -146,7 +154,10 @@ export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSur
   return { containers: [...containers.values()], lostContainers, attachedContainers }
 }
 
-/** Adds a new survey to the saved one. The saved one knows the containers that an interrupted step has changed since. */
+/**
+ * Merges a new survey into the saved one. The saved settings win, because an interrupted step may already have stopped
+ * a container or changed its restart policy.
+ */
 export function mergeStandalone(
   saved: readonly Standalone[],
   surveyed: readonly Standalone[],
@@ -205,7 +216,10 @@ export async function resumeStandalone(
 
 /** How long a host waits for the swarm to connect its containers: the managers may still be electing a leader. */
 const attachTimeoutMs = 30_000
-/** How often each container is retried after that. dockerd can take 20 s to refuse, so few attempts fit in that time. */
+/**
+ * How often each container is still retried after `attachTimeoutMs`. dockerd can take 20 s to refuse, so few attempts
+ * fit into that timeout.
+ */
 const lateRetries = 3
 const retryMs = 250
 

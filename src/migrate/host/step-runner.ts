@@ -62,6 +62,10 @@ export class StepRunner {
     return warnings ?? null
   }
 
+  /**
+   * Refuses a step of a plan other than the one in this host's journal, unless the step can begin a new operation and
+   * comes from a current manager.
+   */
   async #admit(step: HostStep, plan: MigrationPlan): Promise<void> {
     const current = this.#host.currentPlan()
     if (current?.id === plan.id && current.coordinatorId === plan.coordinatorId) return

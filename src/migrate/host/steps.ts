@@ -89,7 +89,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await unlock(host, host.skepd)
   },
 
-  // These do not wait for the swarm, because one of them may be the VPN through which the host reaches it.
+  // Containers without a swarm network start before the swarm is up, because one of them may be the VPN through which
+  // this host reaches the other hosts.
   'start-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => !needsSwarm),
 
   'attach-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => needsSwarm),
@@ -101,6 +102,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 
   'check-network': probeAfterSwitch,
 
+  // The first step of an undo. Once the journal has the undo's plan, this host refuses further steps of the switch.
   async recall(host, plan) {
     if (!(await isActive('docker.service'))) await startDaemons('docker.service')
     await begin(host, plan)
@@ -129,7 +131,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await env.files.remove(directories.skep.path)
       await tryEach(
         () => execute('nft', ['delete', 'table', 'inet', 'skep']),
-        // The host's interface goes with this namespace. Docker needs its name for the bridge.
+        // Deleting this namespace also deletes Skep's `docker_gwbridge` interface, whose name Docker needs for its
+        // bridge.
         () => execute('ip', ['netns', 'delete', getNamespaceName(gatewayNetworkId)]),
         () => new Iptables(hostKernel).repair([]),
       )
@@ -261,6 +264,7 @@ function requireJournal({ env, settings }: HostContext): HostJournal {
   return journal
 }
 
+/** Updates fields of this host's journal on disk. */
 function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
   return writeJournal(host.env.files, host.settings.directory, { ...requireJournal(host), ...changes })
 }

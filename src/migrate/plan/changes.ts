@@ -1,3 +1,6 @@
+// Detects changes to the swarm since a migration was planned. A switch to Skep aborts if there are any, because they
+// would be lost. An undo lists them, because Docker's saved swarm does not have them.
+
 import { createHash } from 'node:crypto'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
 import { canonicalize, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
@@ -63,6 +66,7 @@ export function describeChangesSince(
     else if (old.digest !== digest) changes.push(`${title} was changed`)
   }
   for (const { title } of known.values()) changes.push(`${title} was removed`)
+  // Only Skep supports secrets in environment variables, so such a service cannot go back to Docker as it is.
   for (const { Spec } of objects.services) {
     if (listSecretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
       changes.push(`service ${Spec.Name} has got {{secret}} in a variable, which Docker refuses`)

@@ -12,7 +12,10 @@ interface ServiceFacts extends Pick<ApiService, 'Spec'> {
   readonly networks: readonly ApiNetwork[]
   readonly usesMesh: boolean
   readonly hasAnonymousVolumes: boolean
-  /** The local mounts that will be data, and those that will be scratch although no label says so. */
+  /**
+   * `data`: the local mounts that a task will not start without, so it waits for their node. `scratch`: the mounts that
+   * Skep will treat as disposable, although no label says so.
+   */
   readonly data: readonly LocalMount[]
   readonly scratch: readonly LocalMount[]
   /** True if some active node has no task for this service, not even a finished one. */

@@ -1,4 +1,6 @@
-// Docker deletes the tasks of a service that is scaled to zero, so only the hosts' disks show where its data is.
+// Finds out which host has the volumes of a service that is scaled to zero, so that Skep starts the service there when
+// it is scaled up after the migration. Docker deletes the tasks of such a service, so only the hosts' disks show where
+// its data is.
 import { listSpecMounts, isTemplate, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import { listDataMounts } from '../../model/volumes/mount-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'

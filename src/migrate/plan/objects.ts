@@ -1,3 +1,5 @@
+// Converts the objects of Docker's swarm to those of Skep's store, for `skep migrate`. They keep their IDs.
+
 import { defaultNodeExpiryMs, parseUnlockKey } from '../../ca/index.js'
 import { defaultDataPathPort, defaultSubnetSize } from '../../model/cluster/cluster-defaults.js'
 import { latestClusterVersion } from '../../model/cluster/cluster-version.js'

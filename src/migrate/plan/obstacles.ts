@@ -127,7 +127,8 @@ function findServiceObstacles(
       checkBackupLabels(spec)
       if (PreviousSpec !== undefined) normaliseServiceSpec(PreviousSpec)
     }),
-    // Docker's tasks lack the proxy network, and nothing has checked the routes or their protection.
+    // Labels for Skep's reverse proxy cannot be imported: Docker's tasks are not in the proxy's network, and nothing
+    // has validated the routes or their access rules.
     ...obstacleIf(
       siteLabels.length > 0,
       `Service ${name} has labels for Skep's proxy: ${siteLabels.join(', ')}`,

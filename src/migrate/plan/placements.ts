@@ -1,3 +1,6 @@
+// Works out which nodes hold each service's local data (its "placement"). `skep migrate --undo` needs this, because
+// Docker's scheduler ignores local volumes: the undo adds constraints, so that each task returns to its data.
+
 import { groupBy } from '../../env/group-by.js'
 import { isTemplate, listSpecMounts, withNamedVolumes } from '../../model/volumes/local-volumes.js'
 import { declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
@@ -127,7 +130,8 @@ export function updatePlacements(
     const placement = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
     const records = replicaData.filter(({ service }) => service === placement.name)
     if (placement.replicas === 0) {
-      // No constraint can give each future replica its own node.
+      // Pin a service without replicas only if all its data is on one node. No constraint could send each future
+      // replica to its own node.
       const nodesWithData = [...new Set([...nodeIds, ...records.map(({ nodeId }) => nodeId)])]
       return { ...placement, nodeIds: nodesWithData.length === 1 ? nodesWithData : [] }
     }
@@ -215,7 +219,8 @@ const defaultRestartDelayNs = 5e9
 /**
  * Returns a spec that makes Docker replace the tasks that the migration stopped. If the restart policy might not do
  * that promptly (it has a condition, an attempt limit or a long delay), this increments `ForceUpdate`.
- * @param current the spec with the policy. A previous spec changes with it, so that a rollback restarts no more tasks.
+ * @param current the spec whose restart policy decides. Pass the current spec when `spec` is the previous one, so that
+ * both get the same increment, and a rollback restarts no additional tasks.
  */
 export function specForRestart(spec: ServiceSpec, current = spec): ServiceSpec {
   const { ForceUpdate = 0 } = spec.TaskTemplate ?? {}
@@ -285,7 +290,7 @@ function findDataNode(placement: ServicePlacement, slot: number): string | undef
   return isSpread(placement) ? nodeIds[slot - 1] : nodeIds[0]
 }
 
-/** Returns the writable bind mounts of a replicated service that no label declares. */
+/** Returns the writable bind mounts of a replicated service that neither `skep.data` nor `skep.scratch` names. */
 function listUndeclaredBinds(spec: ServiceSpec) {
   const mounts = spec.Mode?.Replicated === undefined ? [] : listSpecMounts(spec)
   return mounts.filter(({ type, target }) => type === 'bind' && declaredKind(spec, target) === undefined)
@@ -304,8 +309,9 @@ export function listPathsToExamine({ services }: SwarmObjects): readonly string[
 }
 
 /**
- * Returns a service's spec with `skep.data` for the bind mounts in which a host has files, because they would be scratch
- * otherwise. No host can look at a path with a template, so that counts as data too.
+ * Returns a service's spec with the label `skep.data` for the bind mounts in which a host has files. Without the label,
+ * Skep would treat them as disposable, and might start the task on another node. A path with a template cannot be
+ * examined, so it counts as data too.
  */
 export function declareBindData({ Spec }: ApiService, inventories: Inventories): ServiceSpec {
   const hasFiles = (source: string) => [...inventories.values()].some(({ paths }) => paths.includes(source))

@@ -1,5 +1,6 @@
-// An undo must update Docker's services, which overwrites their previous specs. To restore a previous spec, it updates
-// the service to that spec and back again. This file decides when that cannot harm the service.
+// `skep migrate --undo` must update Docker's services, to pin them to the nodes with their data. That overwrites their
+// previous specs, which `docker service rollback` needs. To restore a previous spec, the undo updates the service to
+// that spec and back again. This file decides when that cannot harm the service.
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { ServicePlacement } from '../protocol.js'
@@ -10,9 +11,8 @@ export interface ServiceSpecs {
 }
 
 /**
- * Whether an update with these settings discards the old spec's tasks for good. It does not in two cases: `start-first`
- * keeps that
- * task until its successor runs, and an automatic rollback creates it again.
+ * Whether an update with these settings permanently discards the old spec's tasks. It does not in two cases:
+ * `start-first` keeps an old task until its successor runs, and an automatic rollback creates the old task again.
  */
 export const dropsOldTasks = (config: ServiceSpec['UpdateConfig']): boolean =>
   config?.Order !== 'start-first' && config?.FailureAction !== 'rollback'
@@ -37,8 +37,9 @@ export function previousSpecRule({
 }
 
 /**
- * Whether the two updates can come before the service's tasks have nodes, which saves a second restart. The second
- * update must then create each task.
+ * Whether the previous spec can be restored before the service's tasks have nodes, which saves a second restart. That
+ * requires the update back to the current spec to create every task, because Docker never schedules a pending task that
+ * an update has left in place.
  */
 export function restoresUnplaced({ Spec, PreviousSpec }: Required<ServiceSpecs>): boolean {
   const replicas = Spec.Mode?.Replicated?.Replicas ?? 0

@@ -1,3 +1,5 @@
+// Converts Docker's services and tasks to Skep's objects, for `skep migrate`.
+
 import { isDeepStrictEqual } from 'node:util'
 import { groupBy } from '../../env/group-by.js'
 import { scheduleJob } from '../../manager/control/services/cron.js'
@@ -122,7 +124,8 @@ export function importTasks(
     // Docker is stopping the task, and the migration completes that.
     if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
     if (state < TaskState.Assigned) return task
-    // Docker has chosen this node without regard to the slot's data, and the task has not written anything there yet.
+    // Let Skep schedule this task again. Docker has chosen its node without regard to where the replica's data is, and
+    // the task has not written anything there yet.
     if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasLocalMounts(task)) {
       const { nodeId: _chosen, assignment: _reserved, ...unplaced } = task
       return withState({ ...unplaced, networks: [] }, TaskState.New, 'created')

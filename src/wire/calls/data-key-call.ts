@@ -1,7 +1,10 @@
 import { Type } from 'typebox'
 import { defineNodeCall, kilobytes } from '../rpc/index.js'
 
-/** Makes a manager encrypt its data with a new data key. It replies when that is done, and is safe to retry. */
+/**
+ * Makes a manager re-encrypt its Raft log and store on disk with a new key, as one step of `skep keys rotate`. The
+ * manager replies when that is done. The call is safe to retry.
+ */
 export const dataKeyCall = defineNodeCall({
   name: 'replace-data-key',
   request: Type.Null(),

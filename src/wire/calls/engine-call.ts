@@ -1,8 +1,14 @@
+// The calls with which a manager relays a Docker API request, such as `docker exec`, to the node that runs the
+// container. `perPeer` limits how many calls of one kind run at once.
+
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
-/** The media types of relayed responses. A browser runs none of them, so a node cannot attack the dashboard's user. */
+/**
+ * The media types that a relayed response may have. A browser executes none of them, so a hostile node cannot inject a
+ * script into the dashboard.
+ */
 export const relayedMediaTypes = [
   'application/json',
   'application/vnd.docker.raw-stream',
@@ -48,9 +54,15 @@ const engineCall = (name: string, perPeer: number, timeoutMs = 25_000) =>
 export const engineCalls = {
   /** Requests that end by themselves. */
   request: engineCall('request-engine', 16),
-  /** Logs, statistics and waits, which a log shipper may have open for every task. A worker may have 256 connections. */
+  /**
+   * Long-lived requests: logs, statistics and waits. A log shipper may have one open for every task. The limits of all
+   * these calls must together stay below the 256 connections that a worker may have.
+   */
   follow: engineCall('follow-engine', 160),
-  /** The streams of processes. They have their own limit, so that followers cannot lock an administrator out. */
+  /**
+   * The streams of `docker exec` and `docker attach`. They have their own limit, so that many `follow` calls cannot
+   * lock an administrator out.
+   */
   attach: engineCall('attach-engine', 48),
   /** The requests of `docker cp`. The input is the archive of a PUT, which the engine unpacks before it replies. */
   copy: engineCall('copy-engine', 8, 600_000),

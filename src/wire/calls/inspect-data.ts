@@ -1,3 +1,5 @@
+// Thin wrappers around two of the `volumeCalls`, for the leader's control loops that track which node has which data.
+
 import type { Env } from '../../env/env.js'
 import type { DataFacts } from '../../model/volumes/data-check.js'
 import { volumeOnNode, type VolumeName } from '../../model/volumes/local-volumes.js'
@@ -11,6 +13,7 @@ export type InspectData = (
   names: readonly VolumeName[],
 ) => Promise<readonly DataFacts[] | undefined>
 
+/** Returns an `InspectData` that calls the nodes through `getCallee`. */
 export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
   return async (node, names) => {
     const { id, status } = node
@@ -26,7 +29,11 @@ export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
   }
 }
 
-/** Makes a node record in a directory's marker that it is an old copy. @throws if the node does not reply. */
+/**
+ * Tells a node that its copy of a volume or path has been outdated since `oldSinceMs`. The node records that in the
+ * marker that Skep keeps with the data.
+ * @throws if the node does not reply.
+ */
 export type MarkOld = (node: Node, name: VolumeName, oldSinceMs: number) => Promise<unknown>
 
 export function markThrough(getCallee: CalleeOf): MarkOld {

@@ -8,7 +8,10 @@ import { defineCall, kilobytes, megabytes } from '../rpc/index.js'
 // The calls that managers serve. A follower forwards each one to the leader, except `probeCall`.
 
 const Nothing = Type.Null()
-/** Behaviour: moby/swarmkit ca/certificates.go, the timeout of its calls. */
+/**
+ * The limits of a small call.
+ * Behaviour: moby/swarmkit ca/certificates.go, the timeout of its calls.
+ */
 const small = { requestBytes: kilobytes, replyBytes: kilobytes, timeoutMs: 5000, perPeer: 16 }
 
 /** Returns the ID of the manager or witness that listens at an address. */
@@ -38,11 +41,17 @@ const CertificateRequestSchema = Type.Object({
   availability: Type.Optional(
     Type.Union([Type.Literal('active'), Type.Literal('pause'), Type.Literal('drain')]),
   ),
-  /** The new node joins as a witness. Requires the manager token. */
+  /**
+   * The new node joins as a witness: it votes in Raft, but stores no cluster state and runs no tasks. Requires the
+   * manager token.
+   */
   witness: Type.Optional(Type.Literal(true)),
   /** Whether the new node's engine is simulated. Absent for a witness, which has none. */
   simulated: Type.Optional(Type.Boolean()),
-  /** The new node's `epoch`. */
+  /**
+   * The new node's `epoch`: the generation of Skep's protocol and data format. Nodes of different epochs cannot share a
+   * swarm.
+   */
   epoch: Type.Optional(Type.Integer()),
   /** The highest cluster version that the node supports. */
   clusterVersion: Type.Optional(Type.Integer()),
@@ -92,7 +101,7 @@ const JoinRaftSchema = Type.Object({
 })
 export type JoinRaftRequest = Spec<typeof JoinRaftSchema>
 
-/** Returns the address that the leader has registered. */
+/** Adds the caller to Raft, or updates its address. Returns the address that the leader has registered. */
 export const joinRaftCall = defineCall({
   name: 'join-raft',
   callers: ['manager', 'witness'],
@@ -129,18 +138,24 @@ const TunnelRequestSchema = Type.Object({
 })
 export type TunnelRequest = Spec<typeof TunnelRequestSchema>
 
-/** Makes a node open a tunnel to the calling manager. */
+/**
+ * Asks the leader to tell a node to connect to the calling manager. Managers may be unable to reach a worker, so they
+ * make their calls through such a reverse connection (a tunnel).
+ */
 export const tunnelCall = defineCall({
   name: 'open-tunnel',
   callers: ['manager'],
   servedBy: 'manager',
   request: TunnelRequestSchema,
   reply: Nothing,
-  // The timeout is short, because the caller asks again, possibly a new leader.
+  // The timeout is short, so that the caller retries soon, possibly with a new leader.
   limits: { ...small, requestBytes: 64 * kilobytes, timeoutMs: 2000, perPeer: 128 },
 })
 
-/** Runs an API write of a follower's client. `args` has passed the follower's checks, and the leader trusts it. */
+/**
+ * Forwards an API write from a follower to the leader. The follower has already decoded and checked `args`, so the
+ * leader trusts their shape.
+ */
 export const writeCall = defineCall({
   name: 'write',
   callers: ['manager'],
@@ -175,7 +190,7 @@ export const logsCall = defineCall({
     isRestricted: Type.Optional(Type.Boolean()),
   }),
   reply: Nothing,
-  // The timeout is short, because the leader may change after an election timeout.
+  // The timeout is short, so that the follower soon retries if the leader has changed.
   limits: { requestBytes: 8 * megabytes, replyBytes: kilobytes, timeoutMs: 2000, perPeer: 4096 },
   streams: { output: true, stallMs: Infinity, chunkBytes: maxManagerMessageBytes },
 })

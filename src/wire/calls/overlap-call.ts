@@ -7,9 +7,9 @@ const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const OverlapFactsSchema = Type.Object({
   /** Whether the task in the request accepts connections. False if it does not run on this node. */
   isServer: Type.Boolean(),
-  /** See `Meter.availableMemory`. */
+  /** The node's available memory. See `Meter.availableMemory`. */
   availableBytes: Bytes,
-  /** The memory that the node's tasks use now, and what they used when they were told to stop. */
+  /** Each task's current memory use. For a task that was told to stop, `lastMemoryBytes` is its use at that moment. */
   tasks: Type.Array(
     Type.Object({ id: Type.String(), memoryBytes: Bytes, lastMemoryBytes: Type.Optional(Bytes) }),
   ),
@@ -17,7 +17,11 @@ const OverlapFactsSchema = Type.Object({
 export type OverlapFacts = Spec<typeof OverlapFactsSchema>
 export type TaskMemory = OverlapFacts['tasks'][number]
 
-/** Asks a node for the facts that decide whether a task keeps running while its successor starts. */
+/**
+ * During an update, Skep can keep an old task running while its successor starts (an overlap), to avoid downtime. This
+ * call asks the node what the leader needs for that decision: whether the task accepts connections, and whether the
+ * node has enough memory for both.
+ */
 export const overlapCall = defineNodeCall({
   name: 'read-overlap-facts',
   request: Type.Object({ taskId: Type.String() }),

@@ -4,7 +4,10 @@ import { defineNodeCall, kilobytes } from '../rpc/index.js'
 
 const port = { protocol: Type.String({ maxLength: 4 }), port: Type.Integer() }
 
-/** Asks a node which of some ports its host already uses. */
+/**
+ * Asks a node which of the given ports are already in use on its host, and by which process. `at` lists the host
+ * addresses on which a port is wanted. Empty means all.
+ */
 export const portsCall = defineNodeCall({
   name: 'taken-ports',
   request: Type.Unsafe<readonly WantedPort[]>(

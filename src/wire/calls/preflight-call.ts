@@ -3,8 +3,9 @@ import { TaskAssignmentSchema } from '../messages.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 /**
- * Makes a node prepare a task that is not in the store, and remove its container again. The node keeps the image. The call
- * fails with FailedPrecondition if the node would refuse such a task. It is safe to retry.
+ * Tests whether a task could start on a node, before a volume move, restore or backup stops the task that it would
+ * replace. The node pulls the image and creates the container for a temporary task, and then removes the container. It
+ * keeps the image. The call fails with FailedPrecondition if the node would refuse such a task. It is safe to retry.
  */
 export const preflightCall = defineNodeCall({
   name: 'preflight-task',

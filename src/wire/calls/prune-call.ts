@@ -8,11 +8,11 @@ const Amount = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const PruneReportSchema = Type.Object({
   /** The use of the disk with the engine's images, before the removal. Absent if the node cannot measure it. */
   usedPercent: Type.Optional(Type.Integer({ minimum: 0, maximum: 100 })),
-  /** A name of each image. */
+  /** One name for each image that is removed from the engine. */
   images: Type.Array(Type.String({ maxLength: 512 })),
-  /** The built images that are removed from Skep's own data. */
+  /** The digests of the locally built images that are removed from Skep's own image store on the node. */
   builds: Type.Array(DigestSchema),
-  /** The size of all built images in Skep's own data, before the removal. */
+  /** The size of all images in Skep's own image store, before the removal. */
   storedBytes: Amount,
   containers: Amount,
   /** Measured after a removal. For a dry run, the size of the images' unshared layers. */
@@ -23,7 +23,10 @@ const PruneReportSchema = Type.Object({
 })
 export type PruneReport = Spec<typeof PruneReportSchema>
 
-/** Asks a node to remove the images that it has pulled or stored and no service needs. It is safe to retry. */
+/**
+ * Runs `skep prune` on a node: removes the images that it has pulled or stored, and that no service needs. It is safe
+ * to retry.
+ */
 export const pruneCall = defineNodeCall({
   name: 'prune',
   request: Type.Object({ dryRun: Type.Boolean() }),

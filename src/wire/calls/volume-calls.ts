@@ -10,17 +10,20 @@ export const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER
 const Size = Type.Object({ bytes: Bytes, inodes: WholeNumber })
 const Labels = Type.Record(Type.String(), Type.String())
 const Nothing = Type.Null()
-/** Names one staging volume. */
+/**
+ * Identifies a staging volume: the temporary volume into which a move copies one volume or path, before it is
+ * installed.
+ */
 export const moveCopy = { moveId: Name, name: NameOrPath }
 export const DataName = Type.Object({ type: Type.Enum(['volume', 'bind']), source: Type.String() })
 
 const NodeVolumeSchema = Type.Object({
   name: Type.String(),
   driver: Type.String(),
-  /** Absent for a plain volume. They may hold a password. */
+  /** The driver's options, which may hold a password. Absent if the volume has none. */
   options: Type.Optional(Labels),
   sizeBytes: Type.Optional(Bytes),
-  /** The stack whose task has created it. */
+  /** The stack whose task has created the volume. */
   stackName: Type.Optional(Type.String()),
   /** The names of the standalone containers that mount the volume, running or not. */
   containers: Type.Array(Type.String()),
@@ -55,7 +58,8 @@ const stallMs = 5 * 60_000
 export const volumeCalls = {
   list: defineNodeCall({
     name: 'list-volumes',
-    // `paths` are the node's data directories. The reply also lists the files that a move or restore has set aside beside them.
+    // `paths` are the bind-mounted directories that hold services' data. The reply also lists the old files that a move
+    // or restore has renamed and left next to them.
     request: Type.Object({
       paths: Type.Array(Type.String()),
       skipSizes: Type.Boolean(),
@@ -72,7 +76,10 @@ export const volumeCalls = {
     reply: Type.Array(DataFactsSchema),
     limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 10_000, perPeer: 8 },
   }),
-  /** Returns the `RepoDigests` of a tag in the node's engine. That image has probably written the data of Compose. */
+  /**
+   * Returns the `RepoDigests` of a tag in the node's engine. If Docker Compose ran the service before, that image has
+   * probably written its existing data.
+   */
   repoDigests: defineNodeCall({
     name: 'read-repo-digests',
     request: Type.Object({ image: Type.String() }),
@@ -87,7 +94,8 @@ export const volumeCalls = {
   }),
   remove: defineNodeCall({
     name: 'remove-volume',
-    // `keepsOthers` spares the anonymous volumes of the stopped containers that must be removed first.
+    // The stopped containers that mount the volume must be removed first. With `keepsOthers`, their anonymous volumes
+    // are kept.
     request: Type.Object({ name: Name, keepsOthers: Type.Boolean() }),
     reply: Nothing,
     limits: { requestBytes: 8 * kilobytes, replyBytes: kilobytes, timeoutMs: 600_000, perPeer: 8 },
@@ -143,7 +151,10 @@ export const volumeCalls = {
 }
 
 export const VolumeRemovalSchema = Type.Object({ name: Type.String({ maxLength: 1000 }), atMs: Time })
-/** A user's `docker volume rm`. The time is that of the node's clock, as in its markers. */
+/**
+ * Describes a user's `docker volume rm`. `atMs` comes from the node's clock, like the times in that node's data
+ * markers.
+ */
 export type VolumeRemoval = Spec<typeof VolumeRemovalSchema>
 
 /** A node tells the leader that a user has removed one of its volumes. It is safe to repeat. */

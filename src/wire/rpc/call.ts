@@ -1,3 +1,6 @@
+// Typed remote procedure calls between nodes. A call's definition names its schemas, its allowed callers and its
+// limits. `client.ts` and `server.ts` both enforce the definition, and `../calls` has most of the definitions.
+
 import { Type, type Static, type TSchema } from 'typebox'
 import type { NodeIdentity, NodeRole } from '../../model/nodes/node-identity.js'
 import { Shape } from '../../model/validation/shape.js'
@@ -33,8 +36,8 @@ interface CallDefinition<Request, Reply> {
   /** Also accepts a caller whose certificate has expired. */
   readonly acceptsExpired?: true
   /**
-   * The role that replies. The reply of a `node` is hostile: the caller weighs it before parsing, and removes unknown
-   * fields and unprintable characters.
+   * The role that replies. Any `node` may be a compromised worker, so the caller limits the parsing cost of its reply
+   * (`jsonWeight`), and removes unknown fields and unprintable characters.
    */
   readonly servedBy: 'manager' | 'node'
   readonly request: Request
@@ -77,7 +80,7 @@ const OriginSchema = Type.Object({
 /** The node that made a call, which a follower names when it forwards the call to the leader. */
 export type Origin = Static<typeof OriginSchema>
 
-/** The first message of a call. */
+/** The head: the first message of a call, which names it. The request follows in a second message. */
 export const headShape = new Shape(Type.Object({ name: Type.String(), origin: Type.Optional(OriginSchema) }))
 
 export interface Caller {

@@ -29,9 +29,9 @@ export interface CallPeer {
 const maxErrorBytes = 2000
 
 /**
- * Returns a peer that may be a worker. Its errors start with `name`. They are Unavailable if a retry may help, and
- * otherwise FailedPrecondition, so that the peer cannot choose what its caller reports. The peer's own error is their
- * `cause`.
+ * Returns a `CallPeer` for a node that may be a compromised worker. Its error messages start with `name`. Their code is
+ * Unavailable if a retry may help, and otherwise FailedPrecondition, so that the node cannot choose the code that its
+ * caller reports. The node's original error is in `cause`.
  */
 export function untrustedPeer(id: string, name: string, connect: CallPeer['connect']): CallPeer {
   return {
@@ -84,7 +84,7 @@ export interface Callee {
 /** Returns the `Callee` through which a manager calls a node. */
 export type CalleeOf = (nodeId: string) => Callee
 
-/** The limit of concurrent TLS handshakes with a peer that keeps connections. */
+/** The limit of concurrent TLS handshakes with a peer whose connections are reused (`idleMs`). */
 const maxHandshakes = 4
 
 /** Makes calls, and enforces what their definitions declare. */
@@ -156,7 +156,10 @@ export class CallClient {
     }
   }
 
-  /** In a burst of calls, most take over the connection of an earlier one instead of making a handshake. */
+  /**
+   * Opens a connection, with a limit on concurrent handshakes. In a burst, a call that has waited for its turn can
+   * usually reuse the connection of a finished call instead.
+   */
   async #connect(peer: CallPeer, signal: AbortSignal, purpose: string): Promise<CallChannel> {
     const release = await this.#semaphore.take(
       peer.id,
@@ -171,7 +174,7 @@ export class CallClient {
   }
 
   #reuse({ id }: CallPeer, purpose: string): CallChannel | undefined {
-    // A node logs the purpose when it connects.
+    // A call with a purpose needs a new connection, because the node logs the purpose only when it connects.
     if (purpose !== '') return undefined
     for (const [channel, { peerId, cancel }] of this.#idle) {
       if (peerId !== id || channel.closed.aborted) continue
@@ -247,7 +250,7 @@ class Exchange {
     if (this.signal.aborted) channel.close(this.signal.reason)
   }
 
-  /** Notes that the reply has arrived. Returns true if the call has given up its connection for another call. */
+  /** Notes that the reply has arrived. Returns true if the connection is now free for another call. */
   onReply({ type, payload }: CallFrame): boolean {
     this.#stopWaiting()
     if (this.#call.streams !== undefined) return false
@@ -263,7 +266,7 @@ class Exchange {
   }
 
   failInput(error: unknown): void {
-    // Closing the channel destroys the input, which is then not the cause.
+    // If the channel has closed, that has destroyed the input, so the input's error is not the real cause.
     if (this.#channel?.closed.aborted === true) return
     this.#inputError = asError(error)
     this.end()

@@ -1,6 +1,9 @@
 /** Counting semaphores by key, which limit how many calls run at once. */
 export class KeyedSemaphore {
-  /** The holders of each key's permits, followed by those that wait. Each function grants a permit to its owner. */
+  /**
+   * One queue per key. Its first `limit` entries hold the permits, and the rest are waiting. Each entry is the function
+   * that grants a permit to its caller.
+   */
   readonly #queues = new Map<string, (() => void)[]>()
 
   /**
@@ -15,7 +18,8 @@ export class KeyedSemaphore {
       this.#queues.set(key, queue)
       const leave = () => {
         queue.splice(queue.indexOf(grant), 1)
-        // Granting a permit to its holder again has no effect.
+        // Grant a permit to the entry that has moved into the last permitted position. If it already had one, this does
+        // nothing.
         queue[limit - 1]?.()
         if (queue.length === 0) this.#queues.delete(key)
       }

@@ -1,3 +1,5 @@
+// Parses the JSON messages of calls between nodes, and converts a peer's failure message to an error.
+
 import { Type, type TSchema } from 'typebox'
 import { errorCodes, SwarmError, parseDetails } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'

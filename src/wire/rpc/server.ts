@@ -50,7 +50,10 @@ export function handle<Request extends TSchema, Reply extends TSchema>(
 export interface Sender {
   /** A sender without a certificate gets one call per connection, so that each call costs it a TLS handshake. */
   readonly isAnonymous: boolean
-  /** Returns who makes a call, by the current roles. @throws {SwarmError} if the certificate or `origin` is refused. */
+  /**
+   * Returns the caller, with its current role instead of the one in its certificate.
+   * @throws {SwarmError} if the certificate or `origin` is refused.
+   */
   identify(call: Call, origin: Origin | undefined): Caller
   /** Waits until the sender's rate limit allows a request. @throws {SwarmError} Unavailable if that takes too long. */
   admit?(requestBytes: number): Promise<void>
@@ -67,7 +70,7 @@ const maxRequestWeight = 1024
 const maxErrorBytes = 8 * kilobytes
 /** Time for a sender to send a request, and to take its reply. */
 const messageTimeoutMs = 20_000
-/** Closes a connection without a call. A client that keeps connections must close them sooner. */
+/** How long a connection may stay idle between calls. A client that reuses connections must close them sooner. */
 const idleTimeoutMs = 60_000
 /** Time for a caller to read a refusal. Closing a connection that has unread data would discard the refusal. */
 const closeGraceMs = 1000
@@ -109,7 +112,7 @@ export class CallServer {
     const { signal } = anySignal([ended.signal, channel.closed])
     const key = `${caller.identity?.nodeId ?? caller.remoteAddress} ${call.name}`
     // Hold the permit until the handler is done. A caller that hangs up at once could otherwise start any number of
-    // them.
+    // handlers.
     const release = await channel.within(
       call.limits.timeoutMs,
       this.#semaphore.take(key, call.limits.perPeer, signal),
@@ -168,7 +171,7 @@ export class CallServer {
       ...failure,
       ...(isExpected && { details: error.details }),
     })
-    // The details may quote a long name of the request.
+    // Drop the details if they make the frame too large, as they can when they quote a long name from the request.
     return detailed.payload.length <= maxFailureBytes ? detailed : jsonFrame(FrameType.Failure, failure)
   }
 
