@@ -41,16 +41,17 @@ export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
-  /** Looks at the local data of tasks. Without it, tasks start unchecked. */
+  /** Inspects the volumes and bind mounts of tasks before they start. Without it, tasks start unchecked. */
   readonly inspector?: Inspector
+  /** The hooks of optional features, such as built images, cluster volumes and the HTTP proxy. */
   readonly parts?: readonly WorkerPart[]
-  /** Without it, the agent watches and cleans no disk. */
+  /** The disk with skepd's data. Without it, the agent neither reports disk pressure nor removes old images. */
   readonly ownDisk?: OwnDisk
   /** Opens the storage in which the agent persists its tasks. */
   readonly openStorage: () => Promise<TaskStorage>
   /** Sets up overlay networking from the state that the managers send. Absent if this node has no overlay support. */
   readonly network?: NetworkConsumer
-  /** See `Doctor.findConditions`. */
+  /** Returns the host problems that affect services, which the node reports. See `Doctor.findConditions`. */
   readonly findConditions?: () => Promise<readonly NodeCondition[]>
   /** Opens a new connection to any manager within the timeout. */
   readonly dial: (timeoutMs: number) => Promise<Connection>
@@ -64,6 +65,7 @@ export interface AgentOptions {
   readonly onRemoved?: (reason: string) => void
 }
 
+/** The components that exist only after the agent has started. */
 interface Running {
   readonly db: TaskStorage
   readonly worker: Worker
@@ -81,6 +83,7 @@ const applyRetryMs = 1000
 const engineTimeoutMs = 3000
 /** How long to wait for the agent to start when the container engine will not come up until skepd is ready. */
 const openMs = 300
+/** The value of `#driverProblem` until the first check of skepd's network plugin has finished. */
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
 const startingMs = 6000
@@ -97,15 +100,18 @@ const lastSessionMs = 3000
 /** How long tasks have to stop when the node leaves; then their containers are removed by force. */
 const leaveStopMs = 10_000
 const leaveRemoveMs = 5000
-/** Limits one attempt to stop the containers of earlier memberships. */
+/** Limits one attempt to stop the task containers that are left from before this node joined its current swarm. */
 const formerTasksMs = 30_000
 
 /**
  * The worker role of a node: runs the tasks that the managers assign, and reports their statuses.
+ * It connects the session with a manager (`SessionClient`) to the code that runs the tasks (`Worker`). A `TaskManager`
+ * drives one local task, and has nothing to do with the swarm's manager nodes. "Data path" means overlay networking.
  * Behaviour: moby/swarmkit agent/agent.go. DESIGN.md lists the differences.
  */
 export class Agent {
   readonly disk: DiskMonitor | undefined
+  /** Collects unexpected errors on this node, which the agent reports to the managers with its description. */
   readonly sink: FailureSink
   readonly #env: Env
   readonly #options: AgentOptions
@@ -120,6 +126,7 @@ export class Agent {
   #waitReason = ''
   #cancelRetry: () => void = () => undefined
   #cancelDescribe: () => void = () => undefined
+  // The description and status of this node, as last given to the session.
   #facts: NodeFacts = { description: {} }
   /** The latest overlay networking status (addresses, keys and problems) from this node's data path. */
   #networkFacts: DataPathDescription | undefined
@@ -257,7 +264,10 @@ export class Agent {
     }
   }
 
-  /** Tells the leader that this daemon is stopping, and waits briefly for the acknowledgement. New sessions repeat it. */
+  /**
+   * Tells the leader that this daemon is stopping, and waits briefly for the acknowledgement. If the agent reconnects
+   * meanwhile, it sends the notice again.
+   */
   async #announceStop(session: SessionClient, scope: StopScope): Promise<void> {
     const acknowledged = new Promise<true>((resolve) => {
       this.#stopNotice = { scope, onAcknowledged: () => resolve(true) }
@@ -383,8 +393,9 @@ export class Agent {
   }
 
   /**
-   * Removes the containers of earlier memberships, so that no task starts beside its predecessor.
-   * @throws {SwarmError} Unavailable while one of them may still run.
+   * Removes the task containers that this daemon created under an earlier node ID, before it left a swarm. Otherwise a
+   * new task could run at the same time as the old container that it replaces.
+   * @throws {SwarmError} Unavailable while one of those containers may still run.
    */
   async #removeFormerTasks(): Promise<void> {
     const { executor, nodeId } = this.#options
@@ -443,7 +454,10 @@ export class Agent {
     await this.#running?.worker.requireUnused(...args)
   }
 
-  /** Handles the checks that the leader runs on a node before it replaces a task. */
+  /**
+   * Handles the two RPCs that the leader sends before it replaces a task: whether this node can prepare the new task
+   * (preflight), and whether the old and the new task can run side by side (overlap).
+   */
   get handlers(): readonly Handler[] {
     const worker = () => {
       if (this.#running === undefined) throw new SwarmError('Unavailable', 'the agent has not started')
@@ -477,6 +491,11 @@ export class Agent {
     if (session !== undefined && this.#stopped === undefined) void this.#sendDescription(session)
   }
 
+  /**
+   * Shuts the agent down, for both `stop` and `leave`.
+   * @param before runs while the session is still open.
+   * @param after runs once the session is closed, while the database is still open.
+   */
   async #end(
     before: (running: Running) => Promise<void>,
     after: (running: Running) => Promise<void>,
@@ -559,7 +578,8 @@ export class Agent {
       Hostname: hostname,
     }
     const description = describe?.(base) ?? base
-    // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
+    // Measure the disks before the first description. Otherwise a restarted node would get new tasks despite a full
+    // disk.
     if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
     const conditions = findConditions === undefined ? [] : await findConditions()
@@ -593,8 +613,8 @@ export class Agent {
   }
 
   /**
-   * Looks for CSI plugins. This is separate from `#describe`, so that a slow plugin cannot delay the agent's startup or
-   * other updates to the node description.
+   * Looks for CSI (storage) plugins. This is separate from `#describe`, so that a slow plugin cannot delay the agent's
+   * startup or other updates to the node description.
    */
   async #findPlugins(): Promise<void> {
     if ((await this.#helpers.clusterVolumes?.refresh()) === true) this.redescribe()

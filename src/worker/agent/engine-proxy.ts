@@ -1,3 +1,5 @@
+// Lets commands such as `docker exec`, `logs` and `cp` on a manager reach a task's container on this node. The manager
+// relays the client's HTTP request as an RPC, and this file checks the request and passes it to the local engine.
 import { once } from 'node:events'
 import { createServer, request as httpRequest, type IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -13,12 +15,16 @@ import {
 import { handleStream, type CallContext, type Handler } from '../../wire/rpc/index.js'
 import type { HostEngine } from '../engine/interface.js'
 
+/** The local task that a container belongs to. */
 interface ContainerOwner {
   readonly task: { readonly id: string }
   clientAttached(): void
 }
 
-/** The container requests that managers may send, including those that hijack the connection. */
+/**
+ * The container requests that managers may send, including those that hijack the connection (Docker's term for turning
+ * it into a raw two-way stream).
+ */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['GET', /^(json|logs|top|stats|changes|archive)$/],
   ['HEAD', /^archive$/],
@@ -109,14 +115,18 @@ export class EngineProxy {
       once(outgoing, 'response'),
       once(outgoing, 'upgrade'),
     ])) as [IncomingMessage, Duplex?, Buffer?]
-    // Without a hijack, the engine would read the input as further requests, which nobody has checked.
+    // Forward the client's input only after a hijack. Otherwise the engine would parse the input as further HTTP
+    // requests, which `#admit` has not checked.
     if (isUpgrade && (head !== undefined || hijacksWithOk(response))) input.pipe(connection)
     if (head === undefined) return { response, output: response }
     connection.unshift(head)
     return { response, output: connection }
   }
 
-  /** Returns a connection in memory, whose one request goes to the engine. It closes when `signal` aborts. */
+  /**
+   * Returns an in-memory connection to an HTTP server that forwards to the engine. `HostEngine` can only proxy requests
+   * that come from such a server. The connection closes when `signal` aborts.
+   */
   #connect(path: string, apiVersion: string, signal: AbortSignal): Duplex {
     signal.throwIfAborted()
     const [near, far] = connectionPair(

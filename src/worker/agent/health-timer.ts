@@ -8,11 +8,15 @@ interface TimedTask {
   onHealthy(): void
 }
 
-/** Reports a task as healthy once it has been ready for its whole monitor period (`TaskOrigin.monitorMs`). */
+/**
+ * Reports a task as healthy once it has been ready without interruption for its monitor period
+ * (`TaskOrigin.monitorMs`). That is the time for which a rolling update watches a new task, like Docker's
+ * `--update-monitor`.
+ */
 export class HealthTimer {
   readonly #env: Env
   readonly #task: TimedTask
-  /** Present while a period runs. */
+  /** Set between `start` and `stop`. */
   #period: { cancel: () => void } | undefined
 
   constructor(env: Env, task: TimedTask) {
@@ -23,7 +27,8 @@ export class HealthTimer {
   /** Begins the period, unless it has begun already. */
   start(monitorMs: number): void {
     if (this.#period !== undefined) return
-    // The timer alone proves nothing: after a freeze of skepd, it fires before the container's exit is noticed.
+    // Ask the engine before reporting. If skepd was frozen for a while, the timer fires before skepd has noticed that
+    // the container exited.
     const confirm = async () => {
       const isRunning = await this.#task.isRunning()
       if (this.#period !== period) return

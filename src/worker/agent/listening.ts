@@ -3,17 +3,26 @@ import type { Env } from '../../env/env.js'
 import type { PortFault, PortWait } from '../../model/objects.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 
-/** Each report causes a Raft write, so a container that keeps changing its sockets gets only this many. */
+/**
+ * Limits the status reports about one wait. Each causes a Raft write, and a container may keep changing its sockets.
+ */
 const maxFaultReports = 10
 
-/** Watches a running container until it accepts connections. */
+/**
+ * Waits until a running container accepts connections, so that it gets no traffic too early. If that takes longer than
+ * `listenTimeoutMs`, it reports a timeout and keeps waiting. The report may have a fault, which is the reason why the
+ * container is not ready, such as "listens on 127.0.0.1:80 only".
+ */
 export class ListeningWatch {
   readonly #env: Env
   readonly #onResult: (wait: PortWait | undefined) => void
   #isWaiting = false
   #stop: () => void = () => undefined
 
-  /** @param onResult called when the wait times out or its fault changes, and with undefined when it ends. */
+  /**
+   * @param onResult called when the wait times out, and again if the fault changes after that. Called with undefined
+   * once the container is ready, or cannot be checked.
+   */
   constructor(env: Env, onResult: (wait: PortWait | undefined) => void) {
     this.#env = env
     this.#onResult = onResult
@@ -26,7 +35,7 @@ export class ListeningWatch {
 
   /**
    * Starts the watch. Does nothing if it is already waiting, or if the executor cannot list sockets.
-   * @param fault the last known fault, which stands until the first check.
+   * @param fault the last known fault, which is reported until a check gives a new result.
    * @param isFirstStart see `Controller.listening`.
    */
   start(controller: Controller, fault?: PortFault, isFirstStart = false): void {

@@ -1,3 +1,5 @@
+// Finds where to start reading a container's log, for `docker service logs --tail` and for a client that resumes after
+// a reconnect. Engines have no log offsets, so a position is a timestamp plus a number of messages to skip from there.
 import type { Controller } from '../executor/interface.js'
 import {
   logReorderWindowNs,
@@ -9,7 +11,9 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** How many of the latest messages to search for a position, in turn. A client is rarely further behind than that. */
+/**
+ * The tail lengths in which `readFrom` looks for a position, one after the other. A client is rarely further behind.
+ */
 const nearMessages = [1000, 10_000, 100_000]
 /** If a client asks for a longer tail than this, it gets the whole log. */
 const maxTail = 100_000_000
@@ -42,6 +46,7 @@ async function findTail(
      */
     const before = { count: 0, selected: 0 }
     const seen = { count: 0, selected: 0 }
+    // A ring buffer over the last `tail` messages: 1 if the client asked for the message's stream.
     const last = new Uint8Array(tail)
     for await (const messages of read(
       { ...options, stdout: true, stderr: true, follow: false, tail: asked },
@@ -70,8 +75,8 @@ async function findTail(
 }
 
 /**
- * Yields a log from the start of its last `tail` messages. Unless it follows the log, it ends after those, because it
- * might never catch up with a busy container.
+ * Yields a log from the start of its last `tail` messages. Without `follow`, it stops after those messages, because it
+ * might never reach the end of a busy container's log.
  * @param onBegin receives the position of the first message, for resuming later.
  */
 export async function* readTail(
@@ -107,7 +112,9 @@ export async function* readFrom(
   const options = { follow, stdout, stderr }
   const sinceMs = Number(fromNs / 1_000_000n)
   const near = nearMessages.map((count) => ({ ...options, tail: (behind ?? 0) + count }))
-  // `findTail` has not looked further back either, and a burst can fit a whole log into the window (moby/moby#41733).
+  // A tail reaches back far enough if its first message is older than `reachNs`. Timestamps can be slightly out of
+  // order, so leave a margin. Use no margin right after `findTail`, which used none either. A burst of output could put
+  // the whole log inside the margin, and then every tail would be too short.
   const reachNs = behind === undefined ? fromNs - logReorderWindowNs : fromNs
   const attempts = sinceMs === 0 ? [options] : [...near, { ...options, sinceMs }]
   for (const [index, attempt] of attempts.entries()) {

@@ -28,7 +28,8 @@ interface Subscription {
 }
 
 /**
- * Sends the logs of this node's tasks for the subscriptions that managers create.
+ * Serves `docker service logs` on this node. A manager creates a subscription for each such request, and this class
+ * sends it the logs of the selected local tasks.
  * Behaviour: moby/swarmkit agent/worker.go, Subscribe.
  */
 export class LogPublisher {

@@ -1,3 +1,5 @@
+// Passes the overlay network state from the managers to this node's data path, the code that configures the kernel for
+// overlay networks. The state is called the network tables: the nodes, and each network's endpoints and services.
 import { sleep, type Env } from '../../env/env.js'
 import { WorkQueue } from '../../env/work-queue.js'
 import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/networks/data-path.js'
@@ -41,7 +43,7 @@ const maxRestMs = 1000
  */
 const awaitManagersMs = 5000
 const applyBackoff = { firstMs: 1000, maxMs: 30_000 }
-/** The tables are applied as a whole, so their queue has only this key. */
+/** The only key in the work queue, because the tables are always applied as a whole. */
 const key = 'tables'
 
 export interface NetworkTablesOptions {
@@ -65,7 +67,7 @@ export class NetworkTablesCache {
   /** Revision of the network tables last received in this session. Undefined while waiting for a complete set. */
   #revision: number | undefined
   readonly #queue: WorkQueue
-  /** The tables that the kernel matches. Undefined during an attempt, and after a failed one. */
+  /** The tables that are in effect in the kernel. Undefined while `#apply` runs, and after it has failed. */
   #applied: NetworkTables | undefined
   /** The tables on disk, or those that are being written. */
   #saved: NetworkTables

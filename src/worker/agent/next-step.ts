@@ -1,3 +1,5 @@
+// The state machine of a task on its node, as pure functions. `TaskManager` carries out the steps. Task states are
+// ordered numbers, from ASSIGNED through RUNNING to the final states, so `<` means "earlier in the life cycle".
 import { TaskState } from '../../model/tasks/task-state.js'
 
 /** The next step of a task. `state` is the task's state after the step. */

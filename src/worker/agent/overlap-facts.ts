@@ -3,7 +3,12 @@ import type { OverlapFacts, TaskMemory } from '../../wire/calls/overlap-call.js'
 import { measurable, type Meter } from '../executor/meter.js'
 import type { TaskManager } from './task-manager.js'
 
-/** Answers `overlapCall`. @param managers those of all tasks on this node. */
+/**
+ * Handles `overlapCall`. During an update, the leader decides whether an old task keeps running while its replacement
+ * starts. For that, it asks whether the old task accepts connections, and how much memory the node uses and has left.
+ * @param managers the `TaskManager` of every task on this node.
+ * @param taskId the old task.
+ */
 export async function collectOverlapFacts(
   meter: Meter,
   managers: readonly TaskManager[],
@@ -11,12 +16,14 @@ export async function collectOverlapFacts(
   signal: AbortSignal,
 ): Promise<OverlapFacts> {
   const old = managers.find((manager) => manager.task.id === taskId && isRunning(manager))
+  // If the executor cannot list the container's sockets, assume that the task is a server.
   const isServer =
     old !== undefined && (receivesTraffic(old.task) || ((await old.resolve()?.listensNow?.(signal)) ?? true))
   const running = measurable(managers)
   const reading = await meter.measure(running)
   const tasks = managers.flatMap<TaskMemory>(({ task: { id }, lastMemoryBytes }) => {
     const memoryBytes = reading.tasks.get(id)?.memoryBytes
+    // A task that was told to stop also reports its earlier usage, because its replacement will probably need as much.
     if (lastMemoryBytes !== undefined) return { id, memoryBytes: memoryBytes ?? 0, lastMemoryBytes }
     return memoryBytes === undefined ? [] : { id, memoryBytes }
   })

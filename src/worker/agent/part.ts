@@ -1,3 +1,5 @@
+// The interface between a node's core and the optional features in `src/features`, such as backups or the HTTP proxy.
+// The code that a feature runs on every node is called its worker part. The core knows it only as a `WorkerPart`.
 import type { FailureSink } from '../../env/error-boundary.js'
 import type { IoEnv } from '../../env/io.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
@@ -16,44 +18,49 @@ import type { TaskGate, TaskManager } from './task-manager.js'
 export type NewWorkerPart = (context: WorkerContext) => WorkerPart
 
 /**
- * What a feature adds to every node. Only one feature may provide each of `images`, `clusterVolumes`, `proxies` and
- * `gate`.
+ * The handlers and hooks that a feature adds to every node. Only one feature may provide each of `images`,
+ * `clusterVolumes`, `proxies` and `gate`.
  */
 export interface WorkerPart {
-  /** The handlers of calls from managers. */
+  /** Returns the handlers for the RPCs that managers send to this feature. */
   calls(volumes: NodeVolumes): readonly Handler[]
   /** Called once the agent has resumed its tasks. */
   start?(): void
   /** Called when skepd stops, but not when the node leaves. Never rejects. */
   save?(): Promise<void>
+  /** Stores built images, and fetches images from other nodes. */
   readonly images?: StoredImages & { readonly request: NonNullable<Dependencies['requestImage']> }
   readonly clusterVolumes?: ClusterVolumeMounts
   readonly proxies?: ProxyRoutes
   readonly gate?: TaskGate
-  /** An object for the feature's other parts on this node. The core only passes it on. */
+  /**
+   * An object that the feature shares with its own other code on this node. The core passes it on, and never reads it.
+   */
   readonly shared?: object
 }
 
+/** The daemon's resources that features can use. */
 export interface PartHost {
   readonly env: IoEnv
   readonly engine: HostEngine
-  /** `DATA_ROOT/swarm`. */
+  /** The directory with this node's swarm state: `DATA_ROOT/swarm`. */
   readonly swarmDirectory: string
-  /** Streams a backup of this node's manager, which `key` alone unlocks. */
+  /** Streams a backup of the state of this node's manager. `key` is all that is needed to decrypt the backup. */
   readonly archiveState: (key: string) => Promise<AsyncIterable<Buffer>>
 }
 
-/** The node, as its features use it. */
+/** Everything that a worker part can use on its node. */
 export interface WorkerContext extends PartHost {
   readonly executor: Executor
   readonly containers: ContainerCache
+  /** Sends RPCs to the swarm's manager nodes. */
   readonly managers: Pick<Callee, 'call'> & { calleeNear(nodeId: string): Callee }
   /** Aborts when the node begins to stop or to leave. */
   readonly stopping: AbortSignal
-  /** Reports the errors of the feature's `ErrorBoundary` in the status. */
+  /** Receives the feature's unexpected errors (see `ErrorBoundary`), which then appear in the node's status. */
   readonly sink: FailureSink
   readonly tasks: () => Iterable<TaskManager>
-  /** See `Worker.requireUnused`. */
+  /** Rejects while a task on this node may still use the cluster volume. See `Worker.requireUnused`. */
   readonly requireUnused: (
     volumeId: string,
     signal: AbortSignal,
@@ -81,17 +88,23 @@ export interface ClusterVolumeMounts {
   unmountAll(removed: Promise<void>): Promise<void>
 }
 
-/** Gives the tasks with the label `skep.http.proxy` their routes. */
+/**
+ * Configures the HTTP reverse proxies on this node, which are the tasks with the label `skep.http.proxy`. They route
+ * requests to sites, the services with the label `skep.http`.
+ */
 export interface ProxyRoutes {
   setSites(sites: Sites | undefined): void
+  /** Receives the nodes that do not respond on the overlay network. */
   setSilent(nodeIds: ReadonlySet<string>): void
   /**
    * Receives the network tables after they have been applied to the kernel.
-   * @param onLoaded called when no proxy uses older ones. Not called if that takes longer than a drain would wait.
+   * @param onLoaded called once no proxy uses older tables. Not called if that takes longer than the managers wait for
+   * a task to drain.
    */
   setTables(tables: NetworkTables, onLoaded: () => void): void
-  /** Waits until there is a configuration. @throws {TaskError} a temporary one if that takes long. */
+  /** Waits until a configuration for the proxies exists. @throws {TaskError} a temporary one if that takes long. */
   ready(signal: AbortSignal): Promise<void>
+  /** Returns the object through which skepd configures and queries one proxy's container. */
   link(container: ProxyContainer): ProxyLink
   /** Called when the agent no longer manages its tasks. */
   close(): void

@@ -27,8 +27,12 @@ type Send = (message: AgentMessage) => void
  */
 export class Reporter {
   readonly #env: Env
+  /** The newest unacknowledged status of each task, by task ID. */
   readonly #pending = new Map<string, TaskReport>()
-  /** Tasks whose latest status has not been sent in this session. A delayed status waits for its task's timer. */
+  /**
+   * Tasks whose latest status has not been sent in this session. A task with a short-lived status is queued only after
+   * `transientMs`.
+   */
   readonly #unsent: WorkQueue
   /** The statuses in each unacknowledged report, by report number. */
   readonly #inFlight = new Map<number, ReadonlyMap<string, TaskReport>>()
@@ -78,6 +82,9 @@ export class Reporter {
     this.#inFlight.clear()
   }
 
+  /**
+   * Handles the managers' acknowledgement of the report with this number. Refused statuses are logged and not resent.
+   */
   acknowledged(
     report: number,
     refused: readonly { readonly taskId: string; readonly reason: string }[],

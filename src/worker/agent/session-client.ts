@@ -52,6 +52,7 @@ export interface SessionListener {
   onRemoved(reason: string): void
 }
 
+/** The state of the current connection to a manager. */
 interface Live {
   readonly connection: Connection
   /** The node description that was sent in the `hello` message. */
@@ -71,6 +72,7 @@ interface Live {
   readonly close: (code: number, reason: string) => void
 }
 
+/** How a session ended. `wasOpen` is false if the manager never accepted the `hello`. */
 interface End {
   readonly wasOpen: boolean
   readonly code: number

@@ -12,7 +12,7 @@ import type {
 import type { EncryptionPhase } from '../../model/networks/encryption.js'
 import type { TaskReport } from '../../model/objects.js'
 
-/** Persists the agent's overlay network state (nodes, networks, endpoints and services) across restarts. */
+/** Persists the network tables across restarts: the overlay networks' nodes, endpoints and services. */
 export interface TableStorage {
   loadTables(): Promise<NetworkTables | undefined>
   putTables(tables: NetworkTables): Promise<void>
@@ -26,6 +26,7 @@ const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
     id TEXT PRIMARY KEY, data TEXT NOT NULL
   ) WITHOUT ROWID`
 
+/** The row of the table `networks` that has an empty `id`. */
 interface HeadRow {
   readonly nodeId: string
   readonly port: number
@@ -94,6 +95,8 @@ export class TaskDatabase implements TaskStorage {
 
   /** @throws {DatabaseError} when the file cannot be opened. */
   static async open(env: IoEnv, path: string): Promise<TaskDatabase> {
+    // On a full disk, writes may use part of the ballast, skepd's reserved space. The first open may use more of it
+    // than later ones, so that skepd can always start.
     let fraction: number = ballastFractions.start
     const db = await OnDemandDatabase.open(env, () => env.openDatabase(path, schema, fraction))
     fraction = ballastFractions.node

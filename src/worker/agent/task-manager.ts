@@ -28,7 +28,7 @@ import { failedState, isTransientState, isSameStep, planNextStep, type Step } fr
 
 type Act = Extract<Step, { readonly kind: 'act' }>
 
-/** Lets a feature delay the steps of tasks with local mounts, for example during a backup. */
+/** Lets a feature delay the start or shutdown of tasks with volumes or bind mounts, for example during a backup. */
 export interface TaskGate {
   /** Resolves when the task may take this step. Rejects if the signal aborts. */
   pass(task: AssignedTask, step: 'start' | 'shutdown', signal: AbortSignal): Promise<void>
@@ -53,7 +53,8 @@ export interface TaskManagerHost {
   onStatus(taskId: string, status: TaskReport, isTransient: boolean): void
   /**
    * Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts.
-   * @throws {TaskError} a temporary one if a cluster volume cannot be mounted, or a proxy has no routes yet.
+   * @throws {TaskError} a temporary one if a cluster volume cannot be mounted, or the task runs an HTTP proxy that has
+   * no routes yet.
    */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
 }
@@ -61,7 +62,7 @@ export interface TaskManagerHost {
 /** Delay before a step is retried after a temporary failure. It doubles each time, up to the limit. */
 const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 
-/** How long an interactive task waits for its client. */
+/** How long a task of an interactive `skep run` waits for that client to attach, before it fails. */
 const attachTimeoutMs = 60_000
 
 const pausedText = "the container is paused: run 'docker unpause' on its node"
@@ -69,7 +70,8 @@ const stoppedText = "the container was stopped through the API, and waits for 'd
 
 /**
  * Drives one task through its states, one step at a time. It runs until it is closed, because the desired state can
- * change at any time.
+ * change at any time. `planNextStep` chooses each step, and the executor's `Controller` carries it out on the
+ * container. In comments, "the managers" are the swarm's manager nodes, not instances of this class.
  */
 export class TaskManager {
   readonly #env: Env
@@ -80,7 +82,7 @@ export class TaskManager {
   #isUpdated = false
   /** Set if the node has stopped the task by itself. */
   #stopReason: string | undefined
-  /** Counts the calls of `containerRuns` that no stop has followed yet, as after `docker restart`. */
+  /** How often the container was started from outside, as by `docker restart`, and has not been stopped since. */
   #revivals = 0
   /** False until the secrets and configs of the ended task are deleted. */
   #areFilesRemoved = false
@@ -93,7 +95,7 @@ export class TaskManager {
   #isPaused = false
   /** True once the current `wait` step has seen the container run. The engine's events end that step. */
   #isSeenRunning = false
-  /** See `TaskReport.isStopped`. */
+  /** True while a client keeps the container stopped, without ending the task. See `keepStopped`. */
   #isStopped: boolean
   /** Settles when the engine has responded to all calls of `keepStopped`. */
   #stopRequests: Promise<unknown> = Promise.resolve()
@@ -137,7 +139,10 @@ export class TaskManager {
     return this.#isPaused
   }
 
-  /** The memory that a task of `skep deploy` used before it was stopped. Its successor will probably need as much. */
+  /**
+   * The memory that the container used just before its shutdown. The task's replacement will probably need as much.
+   * Measured only for tasks that `skep deploy` created from a Compose file.
+   */
   get lastMemoryBytes(): number | undefined {
     return this.#lastMemoryBytes
   }
@@ -165,12 +170,18 @@ export class TaskManager {
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
-  /** Checks again whether a running container is ready for connections, and reports it as portless until it is. */
+  /**
+   * Checks again whether a running container accepts connections. If that check times out, the status gets a
+   * `portWait`.
+   */
   recheckListening(): void {
     if (this.#status.state === TaskState.Running && !this.#closed) this.#awaitListening()
   }
 
-  /** Gives a proxy its newest routes, and reports the protections that it then has. */
+  /**
+   * For a task that runs an HTTP proxy: makes the proxy load its newest routes. Then reports which access rules
+   * (passwords and allow lists, called protections) the proxy has loaded.
+   */
   async reloadProxy(signal: AbortSignal): Promise<void> {
     const proxy = this.resolve()?.proxy
     await proxy?.reload(signal)
@@ -180,7 +191,10 @@ export class TaskManager {
     if (state === TaskState.Running && !this.#closed && !isKnown) this.#amend({}, timestampMs)
   }
 
-  /** Reports whether a running container is frozen. It then gets connections only if no other can take them. */
+  /**
+   * Reports whether a running HTTP proxy is frozen, which means that it neither responds nor uses CPU time. A frozen
+   * proxy gets connections only if no other proxy can take them.
+   */
   reportFrozen(isFrozen: boolean): void {
     const { state, timestampMs, proxy: { frozen = false } = {} } = this.#status
     if (state === TaskState.Running && !this.#closed && frozen !== isFrozen)
@@ -223,16 +237,17 @@ export class TaskManager {
   }
 
   /**
-   * Call this when the engine reports the task's container as running. The container is stopped again once the task has
-   * ended and the managers shut it down. That includes a task that still counts as running, because `docker restart` can
-   * start the container before its end is recorded.
+   * Call this when the engine reports the task's container as running. A user may have restarted it, so it is stopped
+   * again once the task has ended and its desired state is SHUTDOWN. The start is also noted while the task is still
+   * RUNNING, because `docker restart` can start the container before the agent has recorded the task's end.
    */
   containerRuns(): void {
     if (this.#status.state < TaskState.Running) return
     if (this.#status.state > TaskState.Running)
       this.#env.log.info({ task: this.#task.id }, 'someone started the container of a task that has ended')
     this.#revivals++
-    // After `docker restart`, the container has a new network namespace, without our redirects.
+    // After `docker restart`, the container has a new network namespace. It lacks the port redirects that the check of
+    // listening ports has installed, so run that check again.
     if (this.#controller !== undefined && receivesTraffic(this.#task)) {
       this.#listening.stop()
       this.recheckListening()
@@ -240,7 +255,10 @@ export class TaskManager {
     this.#wake()
   }
 
-  /** Whether a client may stop the container and start it again, as under Compose. Docker's swarm replaces the task. */
+  /**
+   * Whether `docker stop` and `docker start` may stop and restart this container without ending its task. Services from
+   * a Compose file allow that, as Compose does. For other services the task is replaced, as in Docker's swarm.
+   */
   get canStayStopped(): boolean {
     const { state } = this.#status
     const hasStarted = state === TaskState.Starting || state === TaskState.Running
@@ -249,8 +267,9 @@ export class TaskManager {
   }
 
   /**
-   * Runs a client's request to stop the container. The task does not end, so no successor writes to its data while the
-   * client copies that. This lasts until `endStop`, or until `Controller.waitWhileStopped` resolves.
+   * Runs a client's `docker stop`, and keeps the task alive. A backup tool may stop a container to copy its data, and
+   * no replacement task must write to the data meanwhile. This lasts until `endStop`, or until
+   * `Controller.waitWhileStopped` resolves.
    */
   keepStopped<T>(stop: () => Promise<T>): Promise<T> {
     this.#isStopped = true
@@ -395,7 +414,8 @@ export class TaskManager {
       if (step.action === 'shutdown' && this.#task.origin?.fromCompose)
         this.#lastMemoryBytes ??= (await this.measure())?.memoryBytes
       const controller = this.resolve()
-      // A task that was prepared while its predecessor had its cluster volumes has no container yet.
+      // If the previous task still held the cluster volumes during `prepare`, that step created no container. Repeat
+      // it.
       if (step.action === 'start' && this.#task.assignment?.volumes !== undefined)
         await controller?.prepare(signal)
       await this.#callController(controller, step, signal)
@@ -448,6 +468,7 @@ export class TaskManager {
     }
   }
 
+  /** Waits while a client keeps the container stopped (see `keepStopped`). */
   async #awaitStart(signal: AbortSignal): Promise<void> {
     await abortable(signal, this.#stopRequests)
     await this.resolve()?.waitWhileStopped?.(signal)
@@ -480,7 +501,7 @@ export class TaskManager {
 
   /**
    * Checks the task's local data before the container is created, and again before it starts. Then reports which mounts
-   * are on this node's disks, which ties the task's slot to this node.
+   * are on this node's disks, so that the managers keep this replica on this node.
    */
   async #checkData(checker: DataChecker, { action }: Act, signal: AbortSignal): Promise<void> {
     if (action === 'shutdown') return
@@ -517,7 +538,9 @@ export class TaskManager {
     else this.#reportServing(undefined)
   }
 
-  /** Runs the monitor period while the task is ready. Any interruption starts the period again. */
+  /**
+   * Runs the `HealthTimer` while the task is ready for connections. Any interruption starts the timer again from zero.
+   */
   #timeHealth(): void {
     const monitorMs = this.#task.origin?.monitorMs
     if (monitorMs === undefined) return
@@ -548,7 +571,10 @@ export class TaskManager {
       this.#record({ ...status, ...(portWait && { portWait }), ...this.#describeMainPort() }, timestampMs)
   }
 
-  /** A paused container keeps its task RUNNING, as in Docker, because a replacement would undo what the user meant. */
+  /**
+   * Reports `docker pause` as the task's error text. The task stays RUNNING, as in Docker, because a replacement would
+   * undo the user's pause.
+   */
   #reportPause(isPaused: boolean): void {
     if (isPaused && this.#host.gate?.hasPaused(this.#task) === true) return
     this.#isPaused = isPaused
@@ -557,6 +583,7 @@ export class TaskManager {
       this.#record({ ...status, ...(isPaused && { err: pausedText }) }, timestampMs)
   }
 
+  /** Returns the status field for a container that has just started, and does not accept connections yet. */
   #describeFirstPortWait(): Pick<TaskReport, 'portWait'> {
     const namesNoPort = this.#controller?.namesNoPort?.() === true
     return { portWait: { kind: 'starting', ...(namesNoPort && { namesNoPort }) } }
@@ -624,7 +651,11 @@ export class TaskManager {
     this.#record({ ...status, ...changes }, timestampMs)
   }
 
-  /** Replaces the status, but keeps `isolated`, `isHealthy`, the kinds of mounts, the markers and a running proxy's protections. */
+  /**
+   * Replaces the task's status and reports it. Some fields carry over from the previous status: `isolated`,
+   * `isHealthy`, the results of the data checks except their fault, and the access rules that a running proxy has
+   * loaded.
+   */
   #record(next: Omit<TaskReport, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     const { data: nextData, proxy: nextProxy, ...given } = next
     const isStopped = this.#isStopped && given.state <= TaskState.Running
@@ -644,7 +675,8 @@ export class TaskManager {
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),
     }
-    // A status with markers must be stored. Otherwise a restart would check the data again, which the task has changed.
+    // A status with new data markers (see `DataChecker`) is never transient, because transient ones are not stored. A
+    // restarted agent would otherwise check the data again, which the task has changed by then.
     const isTransient =
       status.err === undefined &&
       nextData?.markers === undefined &&
@@ -665,7 +697,10 @@ function watchesContainer(step: Step): boolean {
   return step.kind === 'act' && (step.action === 'start' || step.action === 'wait')
 }
 
-/** Whether somebody may wait for a status before RUNNING: `skep run` to attach, or a dependent service to start. */
+/**
+ * Whether a status before RUNNING must be reported at once. `skep run` waits for the container in order to attach, and
+ * a Compose service with `depends_on` may wait for the container's start.
+ */
 function isAwaited(task: AssignedTask, { container }: Pick<TaskReport, 'container'>): boolean {
   if (container === undefined) return false
   return isInteractive(task) || (task.origin?.fromCompose === true && container.startedAtMs !== undefined)

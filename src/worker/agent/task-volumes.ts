@@ -1,3 +1,4 @@
+// Helpers for the cluster (CSI) volumes of a task.
 import type { AttachedVolume } from '../../model/volumes/cluster-volumes.js'
 import { type AssignedTask } from '../executor/interface.js'
 
@@ -5,6 +6,7 @@ export function usesVolume({ assignment }: AssignedTask, volumeId: string): bool
   return (assignment?.volumes ?? []).some(({ id }) => id === volumeId)
 }
 
+/** Returns the task's cluster volumes once they are attached to this node. Until then, the list is empty. */
 export function listAttachedVolumes({ clusterVolumes }: AssignedTask): readonly AttachedVolume[] {
   return clusterVolumes !== undefined && 'attached' in clusterVolumes ? clusterVolumes.attached : []
 }

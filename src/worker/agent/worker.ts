@@ -46,7 +46,9 @@ export interface WorkerListener {
 }
 
 /**
- * Runs this node's tasks. They keep running when no manager is reachable, and across restarts of skepd.
+ * Runs this node's tasks. It applies the assignment sets that the manager nodes send (this node's tasks, secrets and
+ * configs), and keeps one `TaskManager` for each task. The tasks keep running when no manager is reachable, and across
+ * restarts of skepd.
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
@@ -61,6 +63,7 @@ export class Worker implements TaskManagerHost {
   readonly #listener: WorkerListener
   readonly #dependencies: DependencyStore
   readonly #managers = new Map<string, TaskManager>()
+  /** The unassigned tasks whose containers are still being removed, by task ID. */
   readonly #removals = new Map<string, { readonly task: AssignedTask; readonly done: Promise<void> }>()
   readonly #closing = new AbortController()
   /** IDs of tasks restored from disk that must wait until the managers resend their registry credentials. */
@@ -110,6 +113,7 @@ export class Worker implements TaskManagerHost {
     return this.#executor.meter
   }
 
+  /** The `TaskManager` of each assigned task, by task ID. */
   get managers(): ReadonlyMap<string, TaskManager> {
     return this.#managers
   }
@@ -162,7 +166,8 @@ export class Worker implements TaskManagerHost {
     const { signal } = this.#closing
     const manager = this.#managers.get(taskId)
     manager?.update({ ...manager.task, desiredState: TaskState.Remove })
-    // The task's last status has the markers of its data, so the task's own loop must stop the container.
+    // Let the `TaskManager` stop the container, because the final status that it reports has the data's last markers
+    // (see `DataChecker`).
     const mayRun = () => (this.#managers.get(taskId)?.status.state ?? Infinity) <= TaskState.Running
     while (mayRun()) await sleep(this.#env, stopPollMs, signal)
     onStopped()
@@ -209,8 +214,9 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Runs the `prepare` step of a task that will never start, and removes what it has created. See `preflightCall`.
-   * @throws {SwarmError} FailedPrecondition if this node refuses the task; Unavailable if the fault may pass by itself.
+   * Runs the `prepare` step of a task that will never start, and removes what it has created. The leader requests this
+   * dry run before it stops an old task, to learn whether the replacement could start. See `preflightCall`.
+   * @throws {SwarmError} FailedPrecondition if this node refuses the task; Unavailable if the cause may be temporary.
    */
   async preflight(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const requestImage = this.#helpers.images?.request
@@ -221,7 +227,7 @@ export class Worker implements TaskManagerHost {
     })
     try {
       await this.createDataChecker(task)?.checkWriters(signal)
-      // The leader sends a built image by itself only for the tasks in its store.
+      // Request a locally built image. The leader copies it unasked only for stored tasks, and this task is not stored.
       const built = localDigestOfTask(task)
       if (built !== undefined && (await requestImage?.(built, signal)) !== true)
         throw wrongState('no node holds its image: build it and deploy again')
@@ -232,7 +238,7 @@ export class Worker implements TaskManagerHost {
         throw new SwarmError('Unavailable', errorText(error), { cause: error })
       throw wrongState(errorText(error), error)
     } finally {
-      // The container must go even if the leader has hung up.
+      // Use a fresh signal, so that the container is removed even if the leader has cancelled the call.
       await controller.remove(new AbortController().signal)
       await controller.close()
     }
@@ -286,7 +292,7 @@ export class Worker implements TaskManagerHost {
     if (isProxy(task.serviceAnnotations.labels)) await this.#helpers.proxies?.ready(signal)
     if (task.assignment?.volumes !== undefined) await this.#helpers.clusterVolumes?.mountAll(task, signal)
     // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
-    // its predecessors, and of tasks that use one of its single-writer cluster volumes.
+    // earlier tasks of the same replica, and of tasks that use one of its single-writer cluster volumes.
     if (!hasLocalMounts(task) && !task.assignment?.volumes && !task.assignment?.inherited) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(

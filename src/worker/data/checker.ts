@@ -1,3 +1,7 @@
+// Keeps a task from starting on the wrong data, such as an empty directory after a lost disk, or an old snapshot. While
+// a task runs, its node keeps writing a marker (an ID and a time) into an extended attribute of each data directory.
+// The managers record the newest marker, and send it with the next task as `expected`, which the node compares with the
+// disk. Mounts without an `expected` entry are called scratch, and get no marker. See DESIGN.md.
 import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
@@ -28,7 +32,9 @@ import type { DataInspector, InspectedData } from './inspector.js'
 
 type Markers = readonly MountMarker[]
 
-/** Holds a task back until someone repairs its data, or accepts it. */
+/**
+ * The task's data is missing, outdated or in use. The task waits until a user repairs the data, or accepts it as it is.
+ */
 export class DataError extends TaskError {
   readonly fault: DataFault
 
@@ -44,18 +50,21 @@ export type Inspector = Pick<
 >
 
 /**
- * Each marker costs a log entry, so the interval grows with the time that the task has run. A restored disk snapshot
- * that is younger than the interval goes undetected.
+ * How often a running task's markers are renewed. Each renewal costs a Raft log entry, so the interval grows with the
+ * time that the task has run. A restored disk snapshot that is younger than the interval goes undetected.
  */
 const markerInterval = { firstMs: 5000, maxMs: 300_000, fractionOfRun: 1 / 8 }
 /** Limits how long a hanging disk delays the report that a task has ended. */
 const lastMarkerMs = 5000
-/** Limits how long the fingerprints delay a task's start, or the report of its end. */
+/** Limits how long hashing the files (see fingerprint.ts) delays a task's start, or the report of its end. */
 const fingerprintMs = 5000
-/** A database that has no port after this time probably serves on a Unix socket. */
+/**
+ * How long a database's init scripts are assumed to run at most. A database that still has no open port after this time
+ * probably serves on a Unix socket.
+ */
 const longestInitMs = 3600_000
 
-/** Keeps one task from starting on the wrong data, and renews the data's markers while it runs. See DESIGN.md. */
+/** Checks the mounts of one task before it starts, and renews their markers while it runs. */
 export class DataChecker {
   readonly #env: Env
   readonly #inspector: Inspector
@@ -90,12 +99,18 @@ export class DataChecker {
     this.#assignedAtMs = env.nowMs()
   }
 
-  /** Accepts a newer version of the task. The expected data changes with labels, and when a predecessor has ended. */
+  /**
+   * Accepts a newer version of the task. The expected data changes with labels, and when the task that this one
+   * replaces has ended.
+   */
   update(task: AssignedTask): void {
     this.#task = task
   }
 
-  /** Whether `checkBeforePrepare` can find a fault: the task has data, or writes to a path that may be on a share. */
+  /**
+   * Whether `checkBeforePrepare` can find a fault: the task has data, or writes to a path that may be on a network
+   * share.
+   */
   get needsEarlyCheck(): boolean {
     if (this.#task.data?.expected !== undefined) return true
     return this.#mounts.some(({ type, isReadOnly }) => type === 'bind' && !isReadOnly)
@@ -111,7 +126,10 @@ export class DataChecker {
     this.#check(this.#unprepared, { isPrepared: false })
   }
 
-  /** Refuses any other writer. A move or a backup needs only that, because it checks the files itself. */
+  /**
+   * Throws a `DataError` if another container writes to the task's data. The dry run before a volume move or a backup
+   * needs only this check, because those operations check the files themselves.
+   */
   async checkWriters(signal: AbortSignal): Promise<void> {
     const error = this.#findOtherWriter(await this.#inspect(signal), () => true)
     if (error !== undefined) throw error
@@ -157,7 +175,7 @@ export class DataChecker {
 
   /**
    * Writes a new marker on each volume that has lost its data, and that the engine has filled from the image. Without
-   * it, the task's successor would assume that the user had put those files there, and would start on them.
+   * it, the next task of this replica would assume that the user had put those files there, and would start on them.
    */
   async #markImageFiles(inspected: readonly InspectedData[], signal: AbortSignal): Promise<void> {
     for (const { mount, data, expected } of this.#listDataMounts(inspected)) {
@@ -170,7 +188,8 @@ export class DataChecker {
   /**
    * Renews the markers from time to time, and looks for other writers and changed files, until `stop`. Call it again
    * after `update`.
-   * @param task.isRunning must come from the engine: after a restore of a snapshot, the stored status says RUNNING.
+   * @param task.isRunning must ask the engine. After the host was restored from a snapshot, the stored status says
+   * RUNNING although the container does not run.
    */
   watch(task: {
     status(): TaskReport
@@ -186,7 +205,8 @@ export class DataChecker {
       if (!(await task.isRunning())) return
       const inspected = await this.#inspectWhileRunning(task.status())
       const { markers: known = [] } = task.status().data ?? {}
-      // A directory with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
+      // For a mount with a marker, keep the earlier inspection. The container still uses that directory, even if the
+      // path now leads to another one.
       const hasMarker = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
       this.#used = inspected.map((data, at) => (hasMarker(at) ? (this.#used[at] ?? data) : data))
       const markers = await this.#writeMarkers(this.#used, known)
@@ -229,7 +249,10 @@ export class DataChecker {
     this.#cancelTimer?.()
   }
 
-  /** The markers are renewed only if this process has seen the task use its data. */
+  /**
+   * Returns the final markers of an ended task. They are renewed only if this skepd process has seen the task start or
+   * run.
+   */
   async #finishMarkers(status: TaskReport, hasFailed: boolean): Promise<Markers | undefined> {
     const known = status.data?.markers ?? []
     if (known.length === 0) return undefined
@@ -240,7 +263,10 @@ export class DataChecker {
     return inTime(this.#env, lastMarkerMs, this.#logFailure(last))
   }
 
-  /** Records the state of the files that a new image may write to, before its container starts. */
+  /**
+   * If the task has a new image, hashes its writable data before the container starts. A later comparison then shows
+   * whether the new version has changed the data.
+   */
   async #takeFingerprints(inspected: readonly InspectedData[]): Promise<readonly MountFiles[]> {
     if (this.#task.data?.hasNewImage !== true) return []
     const indexes = this.#listDataMounts(inspected)
@@ -282,7 +308,7 @@ export class DataChecker {
         if (indexes.includes(mount.index))
           fingerprints.set(mount.index, await this.#inspector.fingerprint(data, mount.subpath, signal))
     })
-    // A call to a hanging disk ignores the signal.
+    // A second timeout is needed, because a system call on a hanging disk ignores the signal.
     await inTime(this.#env, fingerprintMs, this.#logFailure(work))
     return fingerprints
   }
@@ -291,7 +317,7 @@ export class DataChecker {
     return this.#task.data?.expected?.find(({ index }) => index === mount.index)
   }
 
-  /** Returns the data mounts on local disks, each with its inspection and what the managers expect. Skips scratch. */
+  /** Returns the data mounts on local disks, each with its inspection and its `expected` entry. */
   #listDataMounts(inspected: readonly InspectedData[]) {
     const dataMounts: { mount: LocalMount; data: InspectedData; expected: ExpectedData }[] = []
     for (const [at, mount] of this.#mounts.entries()) {
@@ -306,7 +332,10 @@ export class DataChecker {
     return this.#runStep(signal, this.#inspector.inspect(this.#listVolumeNames(), this.#hasEnded))
   }
 
-  /** Once all data has its marker, only the writers can change, because a running container keeps its mounts. */
+  /**
+   * Inspects the mounts of a running task. Once every data mount has a marker, it only looks for other writers, because
+   * a running container's mounts cannot change.
+   */
   #inspectWhileRunning(status: TaskReport): Promise<readonly InspectedData[]> {
     const { markers = [], localMounts } = status.data ?? {}
     const lacksMarker = ({ index }: { readonly index: number }) =>
@@ -321,7 +350,8 @@ export class DataChecker {
   }
 
   #check(inspected: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {
-    // A writable scratch mount needs its share too, because its files would fill the disk beneath the mount point.
+    // A network share must be mounted even for writable scratch files. They would otherwise fill the local disk below
+    // the mount point.
     const needsShare = (mount: LocalMount) => !mount.isReadOnly || this.#findExpected(mount) !== undefined
     const unmounted = this.#mounts.find(
       (mount, at) => inspected[at]?.medium === 'unmounted share' && needsShare(mount),
@@ -362,7 +392,8 @@ export class DataChecker {
     if (expected.oldSinceMs !== undefined) return expected.oldSinceMs
     if (marker === undefined) return undefined
     if (marker.oldSinceMs !== undefined) return marker.oldSinceMs
-    // A marker from after this task's assignment is no leftover. It comes from a task that was placed here with it.
+    // A marker that is newer than this task's assignment is not left over from the past. Another task, which was placed
+    // on this node together with this one, has written it.
     const isLeftOver = expected.mustBeNew === true && marker.atMs < this.#assignedAtMs
     return isLeftOver ? marker.atMs : undefined
   }
@@ -400,6 +431,7 @@ export class DataChecker {
     return this.#used.length === 0 ? known : this.#writeMarkers(this.#used, known)
   }
 
+  /** Writes the markers before the container starts, and flags empty database directories with `init: 'begun'`. */
   async #writeFirstMarkers(inspected: readonly InspectedData[]): Promise<Markers> {
     // The empty data directories of databases, which are about to run their init scripts.
     const blank = new Set<number>()
@@ -414,20 +446,21 @@ export class DataChecker {
   }
 
   /**
-   * Returns a failed task's markers, and flags the mounts that it wrote to while starting. Takes its last status before
-   * the failure.
+   * Returns a failed task's markers. If a database failed while its init scripts may have been running, its directory
+   * may be half initialized, so its marker gets `init: 'failed'`.
+   * @param status the task's last status before the failure.
    */
   async #writeMarkersAfterFailure(status: TaskReport, known: Markers): Promise<Markers> {
     const { state, portWait, failure, timestampMs } = status
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
-    // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after
-    // that.
+    // Init scripts may still be running after the wait for a port or a health check has timed out. But the database may
+    // also have been serving for days since then, so the time is limited.
     const isOverdue = portWait?.kind === 'timed-out' || failure === 'unhealthy'
     const mayRunScripts = isOverdue ? this.#env.nowMs() - timestampMs < longestInitMs : isStarting
     if (!mayRunScripts) return this.#writeLastMarkers(known)
     const written = new Set<number>()
     let inspected = this.#used
-    // If a reboot has ended the start, this process has not inspected the mounts yet.
+    // If a reboot has interrupted the start, this process has not inspected the mounts yet.
     if (inspected.length === 0 && isStarting) inspected = await this.#inspect(new AbortController().signal)
     for (const { mount, data } of this.#listDataMounts(inspected))
       if ((await this.#inspector.isBlank(data)) === false) written.add(mount.index)

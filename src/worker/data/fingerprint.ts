@@ -14,9 +14,9 @@ export const contentLimits = { files: 64, bytesPerFile: 256 * 1024 } as const
 
 const parallelCalls = 16
 
-/** Process IDs, and the index that SQLite rebuilds from its write-ahead log. */
+/** Files that are not data: PID files, and the index that SQLite rebuilds from its write-ahead log. */
 const runtimeFile = /(\.pid|-shm)$/
-/** A database creates these when it only opens its data. They count once they have content. */
+/** A database creates these files merely by opening its data, so they count only if they are not empty. */
 const placeholderFile = /(-wal|-journal|\.lock)$/
 
 /**
@@ -45,7 +45,7 @@ class TreeHash {
     return this.#hash.digest('hex')
   }
 
-  /** @param root the name of a descriptor in `/proc`. */
+  /** @param root the path of an open file descriptor, such as `/proc/12/fd/3`. */
   async addRoot(root: string): Promise<void> {
     const stats = await stat(root, { bigint: true })
     if (stats.isDirectory()) await this.#addDirectory(root, [])
@@ -53,7 +53,7 @@ class TreeHash {
   }
 
   /**
-   * @param directory the name of a descriptor in `/proc`, which no rename can redirect.
+   * @param directory the `/proc` path of an open file descriptor. Unlike a plain path, it is immune to renames.
    * @param parents the names that lead to it from the root.
    */
   async #addDirectory(directory: string, parents: readonly string[]): Promise<void> {
@@ -134,8 +134,8 @@ async function withDescriptor<T>(
 }
 
 /**
- * Reads a small file up to the size limit, because it may have grown since it was listed. Fails if another process has
- * a lease on it.
+ * Reads a small file up to the size limit, because it may have grown since it was listed. Fails if another process
+ * holds a file lease (`F_SETLEASE`) on it, instead of blocking.
  */
 async function readStart(file: string): Promise<Buffer> {
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK)

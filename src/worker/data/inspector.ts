@@ -1,3 +1,6 @@
+// Reads the state of volumes and bind mounts on this node, for `DataChecker` and for the leader: whether they exist,
+// have files, are on a local disk, and which containers write to them. It also writes markers. A marker is an ID and a
+// time in an extended attribute of a directory, by which Skep recognizes the directory and its age.
 import { chown, mkdir, opendir, realpath, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { Env } from '../../env/env.js'
@@ -43,7 +46,7 @@ export interface InspectedData extends DataFacts {
   readonly medium?: 'share' | 'unmounted share' | 'memory'
 }
 
-/** For more names, one listing of all volumes costs the engine less than a request for each. */
+/** Up to this many volumes are looked up one by one. For more, a single listing of all volumes is cheaper. */
 const maxVolumeLookups = 8
 
 /** Looks at the volumes and host paths of this node, and writes markers on those that tasks use. */
@@ -143,7 +146,7 @@ export class DataInspector {
     return found.filter((volume) => volume !== undefined)
   }
 
-  /** Returns the facts that the leader may learn. */
+  /** Handles the leader's `inspect` call. Leaves out the fields that only this node needs. */
   async #describe(names: readonly VolumeName[]): Promise<DataFacts[]> {
     const described: DataFacts[] = []
     for (const [at, inspected] of (await this.inspect(names)).entries()) {
@@ -157,8 +160,8 @@ export class DataInspector {
 
   /**
    * Creates the directory of a bind mount as the engine would, so that it has a marker before the first start. Does
-   * nothing if skepd may see other files than the engine. The engine then creates it, and it gets its marker while the
-   * task runs.
+   * nothing if skepd and the engine may see different file systems. The engine then creates the directory, which gets
+   * its marker while the task runs.
    */
   async createDirectory(path: string): Promise<void> {
     const owner = await this.#volumes.ownerOfNewDirectories()
@@ -167,7 +170,10 @@ export class DataInspector {
     if (created !== undefined) await chown(path, owner.uid, owner.gid)
   }
 
-  /** Looks again whether the directory is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
+  /**
+   * Whether the directory is blank now: it has only `lost+found`, dot files and empty directories. Undefined if skepd
+   * cannot see it.
+   */
   async isBlank({ directory }: InspectedData): Promise<boolean | undefined> {
     return directory === undefined ? undefined : ifVisible(isBlankDirectory(directory))
   }
@@ -209,7 +215,7 @@ export class DataInspector {
 
   /**
    * Writes a marker that says that the data is in use now.
-   * @param after the recorded marker, which the new one must be newer than.
+   * @param after the marker that the managers have recorded. The new marker gets a later time.
    * @returns the new marker, which is on disk by then.
    */
   mark({ directory }: InspectedData, after?: DataMarker): Promise<DataMarker> {
@@ -303,7 +309,7 @@ export async function inspectPath(
   fstab = '',
 ): Promise<InspectedData> {
   if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
-  // Ask the mount table first, because a dead file server blocks every call.
+  // Check the mount table first, because any system call on the path would block if its file server is down.
   const fileSystem = findFileSystemType(path, mountInfo)
   if (isNetworkFileSystem(fileSystem)) return describeNonLocal(path, fileSystem)
   const lacksShare = (path: string) => isNetworkFileSystem(findUnmountedFileSystem(path, mountInfo, fstab))
@@ -313,7 +319,7 @@ export async function inspectPath(
   } catch (error) {
     // The mount point may be a link to where the share is.
     if (lacksShare(path) && lacksShare((await followPath(path)).path)) return unmounted
-    // A path that is closed to skepd may be open to the engine.
+    // After other errors, such as EACCES, assume that the path exists. The engine may have more permissions than skepd.
     const exists = !hasErrno(error, 'ENOENT', 'ENOTDIR')
     if (keepsLocalData(fileSystem)) return { isLocal: true, exists }
     return { ...describeNonLocal(path, fileSystem), exists }
@@ -342,10 +348,14 @@ async function inspectDirectory(path: string): Promise<Partial<InspectedData>> {
   return { directory, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankDirectory(directory))) ?? true }
 }
 
-/** Bounds the search in a tree that a container has made. */
+/**
+ * Limits the search, because a container can create any number of directories. A larger tree does not count as blank.
+ */
 const maxBlankDirectories = 32
 
-/** A new disk has `lost+found`, and a clone may have `.gitkeep`. Neither is data. */
+/**
+ * Whether a tree has no data. Ignores empty directories, `lost+found` (on a new disk) and dot files such as `.gitkeep`.
+ */
 async function isBlankDirectory(root: string): Promise<boolean> {
   const directories = [root]
   for (const directory of directories)
@@ -357,7 +367,10 @@ async function isBlankDirectory(root: string): Promise<boolean> {
   return true
 }
 
-/** Resolves with undefined if the path is missing or closed to skepd, which may run without root or in a container. */
+/**
+ * Resolves with undefined if the path is missing or not accessible to skepd, which may run without root or in a
+ * container.
+ */
 function ifVisible<T>(call: Promise<T>): Promise<T | undefined> {
   return call.catch(ignoring('ENOENT', 'ENOTDIR', 'EACCES'))
 }

@@ -1,12 +1,14 @@
+// Reads and writes data markers. A marker is an ID and a time that a node puts on a task's data directory. Before a
+// task starts, the marker shows whether the directory was replaced, or restored from an old snapshot.
 import { systemFiles } from '../../env/system-files.js'
 import type { DataFacts } from '../../model/volumes/data-check.js'
 import { lastTimeMs } from '../../model/text/time.js'
 import { cFunctionInPool } from '../../env/libc.js'
 
 /**
- * Keeps a marker in an extended attribute of a directory. It is part of the data, so snapshots, `cp -a` and volume
- * moves take it along. It adds no file, which would stop PostgreSQL's `initdb`. Containers can neither see nor change a
- * `trusted` attribute, because that needs CAP_SYS_ADMIN.
+ * A marker as it is stored, in an extended attribute of the directory. Snapshots, `cp -a` and volume moves copy the
+ * attribute with the data. A marker file would not work, because PostgreSQL's `initdb` refuses a directory that is not
+ * empty. Containers can neither see nor change a `trusted` attribute, because that needs CAP_SYS_ADMIN.
  */
 
 export type StoredMarker = NonNullable<DataFacts['marker']>

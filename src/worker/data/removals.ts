@@ -7,11 +7,16 @@ import { WorkQueue } from '../../env/work-queue.js'
 import { tryParseJson } from '../../model/text/json.js'
 import { VolumeRemovalSchema, type VolumeRemoval } from '../../wire/calls/volume-calls.js'
 
-/** How long `docker volume rm` waits for the leader. It must also work on a node that is cut off. */
+/**
+ * How long `docker volume rm` waits for the leader. The command must also work on a node that cannot reach any manager.
+ */
 const maxWaitMs = 2000
 const backoff = { firstMs: 500, maxMs: 5000 }
 
-/** Tells the leader of the volumes that a user has removed. A file keeps the reports that have not arrived yet. */
+/**
+ * Reports each `docker volume rm` on this node to the leader, which records where the data of services is. A report
+ * that cannot be delivered is saved in a file and retried, also after a restart of skepd.
+ */
 export class VolumeRemovals {
   readonly #env: IoEnv
   readonly #path: string
@@ -29,7 +34,7 @@ export class VolumeRemovals {
     this.#retries = new WorkQueue(env, () => this.#retry(), backoff)
   }
 
-  /** Sends the reports that an earlier process has left. */
+  /** Sends the reports that skepd could not deliver before its restart. */
   start(): void {
     const stored = tryParseJson(this.#env.files.read(this.#path) ?? '')
     if (!Value.Check(Type.Array(VolumeRemovalSchema), stored)) return
@@ -42,7 +47,7 @@ export class VolumeRemovals {
     this.#retries.stop()
   }
 
-  /** Resolves when the leader has recorded the removal, or else when the report is on disk. Never rejects. */
+  /** Reports a removal. Resolves when the leader has recorded it, or when it is saved for a retry. Never rejects. */
   async note(name: string): Promise<void> {
     const atMs = Math.ceil(this.#env.nowMs())
     const sent = this.#report({ name, atMs }).then(

@@ -3,14 +3,14 @@ import type { Stats } from 'node:fs'
 import { lstat, opendir } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** Bounds the search in a tree that a container has made. A larger one counts as written. */
+/** Limits the search, because a container can create any number of files. A larger tree counts as written. */
 const maxEntries = 20_000
-/** How soon after creating a volume the engine has filled it. */
+/** The engine is assumed to copy the image's files into a new volume within this time. */
 const fillMs = 10_000
 
 /**
- * Whether a volume's directory has no content apart from its image's. It counts as written if the file system does not
- * record birth times.
+ * Whether a volume's directory has only the files that the engine copied from the image. Empty files and PID files are
+ * ignored. It counts as written if the file system does not record birth times.
  */
 export async function isUnwritten(root: string): Promise<boolean> {
   const { birthtimeMs: createdAtMs } = await lstat(root)

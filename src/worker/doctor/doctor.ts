@@ -16,7 +16,10 @@ const measureMs = 12_000
 /** How long `findConditions` reuses the measurements that run a command or call the engine. */
 const reuseMs = 60_000
 
-/** Runs all health checks on this node, for `skep doctor`, and the cheap ones for the status. */
+/**
+ * Diagnoses this node. It takes measurements (`Facts`), and the checks in `checks/` turn them into findings. `skep
+ * doctor` runs all checks. The agent runs the cheap ones periodically, and reports their problems to the managers.
+ */
 export class Doctor {
   readonly #env: Env
   readonly #gauges: Gauges
@@ -24,7 +27,7 @@ export class Doctor {
   readonly #networkIds: () => readonly string[]
   #recent: { readonly key: string; readonly measurements: Partial<Measurements> } | undefined
 
-  /** @param networkIds lists the node's networks. A new one is examined at once. */
+  /** @param networkIds lists the node's networks. When the list changes, `findConditions` measures again at once. */
   constructor(env: Env, gauges: Gauges, networkIds: () => readonly string[]) {
     this.#networkIds = networkIds
     this.#env = env
@@ -38,7 +41,8 @@ export class Doctor {
   }
 
   /**
-   * Returns the findings that affect services, faults first. Cheap enough for each change of a network. Never rejects.
+   * Returns the findings that affect services, failures before warnings. It is cheap enough to call after each change
+   * of a network. Never rejects.
    */
   async findConditions(): Promise<readonly NodeCondition[]> {
     const { engine, clashes, missedRules, dataPathConditions } = this.#gauges

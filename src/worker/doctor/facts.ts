@@ -4,7 +4,10 @@ import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 import type { HostEngine } from '../engine/interface.js'
 
-/** How long the engine and the leader get to reply. A busy host is no fault, but the doctor must report in time. */
+/**
+ * How long the engine and the leader get to reply. Long enough for a busy host, but shorter than the limit for a whole
+ * measurement.
+ */
 export const replyTimeoutMs = 10_000
 
 /** The measurements of this node that the doctor's diagnostic checks evaluate. Each field is measured independently. */
@@ -14,7 +17,9 @@ export interface Facts {
   readonly leftovers: ReadonlyMap<string, number>
   /** The state of overlay networking. Undefined if the node only simulates its containers. */
   readonly network: NetworkState | undefined
+  /** The problems that overlay networking has noticed itself, such as a published port that another process uses. */
   readonly dataPathConditions: readonly NodeCondition[]
+  /** The state of the TCP port on which managers accept connections from other nodes. */
   readonly clusterPort: PortState
   /** The state of the UDP port for overlay traffic. Undefined if the node only simulates its containers. */
   readonly dataPort: PortState | undefined
@@ -30,6 +35,7 @@ export interface Facts {
   readonly space: readonly MeasuredDisk[]
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused: boolean
+  /** The median time of a write with `fdatasync` in the directory `path`. */
   readonly sync: { readonly path: string; readonly medianMs: number }
   /** The health of the Raft quorum. Undefined unless this node is a manager. */
   readonly quorum: Quorum | undefined
@@ -67,7 +73,7 @@ export interface NetworkState {
 
 export interface PortState {
   readonly port: number
-  /** The program that is using the port, unless that is skepd itself. */
+  /** The process that is using the port, unless that is skepd itself. */
   readonly owner?: { readonly processName: string; readonly pid: number }
   /** True if this node needs the port now, rather than only after it joins a swarm or is promoted. */
   readonly isNeeded: boolean

@@ -32,8 +32,9 @@ import { readResponse } from '../../client/transport.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from './types.js'
 
 /**
- * The calls that Skep makes to this host's engine. Every method throws a `SwarmError`: Unavailable if the engine is
- * unreachable, and otherwise a `DaemonError`.
+ * A typed client for the Docker API calls that Skep itself makes to this host's engine (Docker, Podman or the simulated
+ * one). Every method throws a `SwarmError`: Unavailable if the engine is unreachable, and otherwise a `DaemonError`. In
+ * this file, `tolerating([404], call)` resolves to undefined if the call fails with that status.
  */
 export class EngineApi extends DockerClient {
   readonly engine: HostEngine
@@ -65,7 +66,7 @@ export class EngineApi extends DockerClient {
     return ref === '' ? undefined : tolerating([404], this.inspectContainer(ref))
   }
 
-  /** Lists running and stopped containers. @param filters those of `docker ps`. */
+  /** Lists running and stopped containers. @param filters as for `docker ps --filter`. */
   listContainers(filters?: ListFilters): Promise<readonly ContainerSummary[]> {
     const query = filters === undefined ? '' : `&${filtersQuery(filters)}`
     return this.read(containersShape, 'GET', `/containers/json?all=1${query}`)
@@ -117,7 +118,8 @@ export class EngineApi extends DockerClient {
    */
   async removeImage(image: string): Promise<void> {
     if (this.engine.kind !== 'podman') return void (await this.send('DELETE', `/images/${image}?noprune=1`))
-    // Podman 4.3 ignores `noprune` in Docker's call. Its own call reports a refusal with status 200.
+    // Podman 4.3 ignores `noprune` in its Docker-compatible API, so use its native API. That API reports a refusal in
+    // the body of a 200 response.
     const path = `/libpod/images/remove?images=${encodeURIComponent(image)}&noprune=true`
     const { Errors, ExitCode } = await this.read(podmanRemovalShape, 'DELETE', path)
     if (Errors?.[0] !== undefined) throw new DaemonError(ExitCode === 1 ? 404 : 409, Errors[0])

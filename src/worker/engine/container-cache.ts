@@ -8,8 +8,9 @@ import type { HostEngine } from './interface.js'
 /** The events that change which containers exist, their names, and whether they run. */
 const listChanges = ['create', 'rename', 'start', 'die', 'stop', 'destroy']
 /**
- * After this many events without a call of `list`, the cache drops its snapshot and closes the stream. That is far
- * below the 1,024 events that must wait before dockerd drops one. Behaviour: moby daemon/events/events.go, bufferSize.
+ * After this many events without a call of `list`, the cache drops its snapshot and closes the stream. dockerd starts
+ * to drop events only when 1,024 are queued for a client, so the cache never misses one unnoticed. Behaviour: moby
+ * daemon/events/events.go, bufferSize.
  */
 const maxUnreadEvents = 256
 
@@ -35,7 +36,9 @@ export class ContainerCache {
   readonly #reads = new SerialQueue()
   #snapshot: Snapshot | undefined
 
-  /** @param closed ends the stream of events. Each later call lists all containers. */
+  /**
+   * @param closed ends the stream of events when it aborts. After that, each call reads all containers from the engine.
+   */
   constructor(env: Env, engine: HostEngine, closed: AbortSignal) {
     this.#env = env
     this.#api = new EngineApi(engine)

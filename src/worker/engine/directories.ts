@@ -12,8 +12,8 @@ export interface EngineDirectories {
 }
 
 /**
- * Finds the engine's directories. The API does not name the directory of a containerd that dockerd has not started
- * itself.
+ * Finds the engine's directories. With the containerd image store, the images may be in the directory of the host's own
+ * containerd. Docker's API does not name that directory, so it is read from containerd's configuration.
  */
 export function engineDirectories(
   files: Pick<Files, 'read' | 'size'>,
@@ -27,8 +27,8 @@ export function engineDirectories(
 }
 
 /**
- * Removes the empty directory `swarm` that dockerd creates at each start. A backup job from Docker's swarm then fails,
- * instead of saving nothing. Never rejects.
+ * Removes the empty directory `swarm` that dockerd creates at each start. An old backup script that archives Docker's
+ * swarm state from there then fails, instead of silently saving nothing. Never rejects.
  */
 export async function removeSwarmDirectory(
   { log }: Pick<Env, 'log'>,
@@ -43,7 +43,7 @@ export async function removeSwarmDirectory(
 /**
  * Lists the files in which an engine may keep a registry's manifest or index. No API returns these. Docker has them in
  * containerd's content store, even with its classic image store. Podman has them beside the image.
- * @param digest and `imageId` in the form `sha256:…`.
+ * @param digest the manifest's digest. Like `imageId`, it has the form `sha256:…`.
  */
 export function listManifestPaths(
   files: Pick<Files, 'read'>,

@@ -9,7 +9,7 @@ import type { EngineApi } from './api.js'
 
 export interface CommandOptions {
   readonly signal: AbortSignal
-  /** Gets standard output in pieces. If it throws, the command fails with that error. */
+  /** Called with each chunk of standard output. If it throws, `execInContainer` rejects with that error. */
   readonly onOutput?: (text: string) => void
   /** The same for standard error. */
   readonly onError?: (text: string) => void
@@ -17,12 +17,17 @@ export interface CommandOptions {
 
 const execPollMs = 20
 const execShape = new Shape(Type.Object({ Running: Type.Boolean(), ExitCode: Type.Unknown() }))
-/** A command that writes faster must wait, so that it cannot keep skepd busy. */
+/** The rate limit for reading a command's output, so that a command that writes heavily cannot keep skepd busy. */
 const outputBytes = { perSecond: 2 * 2 ** 20, burst: 2 ** 20 }
-/** A frame of output counts as at least this many bytes. */
+/**
+ * Each frame of output counts as at least this many bytes in the rate limit, which also limits floods of tiny frames.
+ */
 const minFrameBytes = 256
 
-/** Runs a command in a container, and resolves with its exit code. An abort does not end the command. */
+/**
+ * Runs a command in a container, like `docker exec`, and resolves with its exit code. If the signal aborts, the command
+ * keeps running, because the engine has no call to end it.
+ */
 export async function execInContainer(
   env: Env,
   api: EngineApi,

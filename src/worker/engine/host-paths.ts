@@ -1,3 +1,5 @@
+// Finds out which host path a mount really refers to. The engine runs as root and follows symbolic links, which any
+// user or container may have created. So security checks must look at the resolved path.
 import type { Stats } from 'node:fs'
 import { lstat, open, readlink } from 'node:fs/promises'
 import { isAbsolute, join, resolve } from 'node:path'
@@ -6,14 +8,15 @@ import { O_PATH } from '../../env/libc.js'
 import { wrongState } from '../../model/errors.js'
 import type { EngineMount } from './types.js'
 
-/** Resolves the host paths of mounts. The engine runs as root, and follows symbolic links that any user has made. */
-
-/** The kernel's own limit. */
+/** The maximum number of symbolic links in one path, as in Linux. */
 const maxLinks = 40
-/** Bounds the work that a container's links can cause. */
+/** Limits the number of path components to visit, because a container can create links with very long targets. */
 const maxSteps = 256
 
-/** Calls for the same path are merged, because a dead file server blocks one of libuv's four threads for each. */
+/**
+ * The `lstat` calls in progress, by path. Concurrent callers share one call, because each call on a dead file server
+ * blocks one of libuv's four threads.
+ */
 const pendingLstats = new Map<string, Promise<Stats>>()
 
 function sharedLstat(path: string): Promise<Stats> {
@@ -31,13 +34,13 @@ interface FollowedPath {
 
 type VolumeSettings = Pick<EngineVolume, 'Driver' | 'Options'>
 
-/** Returns the host path of a volume with the option `bind`. */
+/** Returns the host path of a volume that was created with `-o o=bind -o device=PATH`. Undefined for other volumes. */
 export function boundPath({ Driver, Options }: VolumeSettings): string | undefined {
   const { o: flags = '', device = '' } = Options ?? {}
   return Driver === 'local' && /(^|,)r?bind(,|$)/.test(flags) ? device : undefined
 }
 
-/** The engine ignores a mount's options if its volume exists. */
+/** Returns the settings that apply to a volume mount. If the volume exists, the engine ignores the mount's options. */
 function getVolumeSettings(
   { Source, VolumeOptions }: EngineMount,
   volumes: readonly EngineVolume[],
@@ -58,7 +61,7 @@ export function asBind(mount: EngineMount, volumes: readonly EngineVolume[]): En
 
 /**
  * Resolves a host path, which need not exist.
- * @throws {SwarmError} FailedPrecondition if its links lead too far.
+ * @throws {SwarmError} FailedPrecondition if it exceeds `maxLinks` or `maxSteps`.
  */
 export async function followPath(source: string): Promise<FollowedPath> {
   const names = resolve('/', source).split('/')
@@ -85,7 +88,9 @@ export async function followPath(source: string): Promise<FollowedPath> {
 }
 
 /**
- * Opens `path`, and calls `work` with its path in `/proc`, which no rename can redirect. @throws if a link leads there.
+ * Opens `path`, and calls `work` with the `/proc` path of the file descriptor. That path refers to the same file even
+ * if a container renames or replaces `path` meanwhile.
+ * @throws if any part of `path` is a symbolic link.
  */
 export async function withExactFile(path: string, work: (file: string) => Promise<void>): Promise<void> {
   const handle = await open(path, O_PATH)

@@ -1,3 +1,5 @@
+// The simulated engine runs no real containers. A container's `skep.sim.*` labels say how it should seem to behave, for
+// example when it exits or becomes healthy. This file parses those labels.
 import { fieldGroup } from '../../model/field-group.js'
 import { checkLabels, readLabel } from '../../model/labels/index.js'
 

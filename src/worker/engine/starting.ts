@@ -1,3 +1,4 @@
+// Asks systemd which container engine is installed, or is about to start.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { dockerSocket } from '../../model/services/docker-socket.js'
@@ -9,8 +10,8 @@ const units = [
 ] as const
 
 /**
- * Returns the socket of an engine that systemd is about to start. At boot, skepd starts first, because an engine needs
- * its containers' network plugins when it starts.
+ * Returns the socket of an engine that systemd is about to start. At boot, skepd starts first, because skepd is a
+ * network plugin that the engine needs in order to start its containers.
  * @returns undefined if no engine is starting, or there is no systemd.
  */
 export function startingEngine(): Promise<string | undefined> {

@@ -4,8 +4,8 @@ import { sleep, type Env } from '../../env/env.js'
 const pollMs = (waitedMs: number) => Math.min(250, 20 + waitedMs / 10)
 
 /**
- * Waits until the leader has copied a local image to this node. There is no timeout: if the transfer fails, the leader
- * rejects the task with the reason.
+ * Waits until the leader has copied an image to this node from another one. This is for images that no registry has.
+ * There is no timeout: if the transfer fails, the leader rejects the task with the reason.
  */
 export async function awaitImageTransfer(
   env: Env,

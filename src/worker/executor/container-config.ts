@@ -1,3 +1,5 @@
+// Builds the body of `POST /containers/create` for a task, for both the real and the simulated engine.
+// Behaviour: moby daemon/cluster/executor/container/container.go.
 import { isUtf8 } from 'node:buffer'
 import { keptHostname } from '../../model/stacks/compose-service.js'
 import { composeLabels } from '../../model/stacks/container-names.js'
@@ -24,17 +26,19 @@ import {
 } from './interface.js'
 import { asTaskError, imageRequiredText } from './task-errors.js'
 
-/**
- * Builds the body of `POST /containers/create` for a task.
- * Behaviour: moby daemon/cluster/executor/container/container.go.
- */
-
 export const taskIdLabel = 'com.docker.swarm.task.id'
 export const nodeIdLabel = 'com.docker.swarm.node.id'
-/** Lists the variables that have a secret's value, joined by `=`, which no name can contain. */
+/**
+ * The container label that lists the environment variables whose values come from secrets. The names are joined by `=`,
+ * which no name can contain.
+ */
 export const secretVariablesLabel = 'com.docker.skep.secret-variables'
 
-/** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
+/**
+ * Returns the task's container spec. If the task takes over anonymous volumes from an earlier container, the spec
+ * mounts them by name.
+ * @throws {TaskError} if the task has no image or no container spec (a plugin task, for example).
+ */
 export function requireContainerSpec(
   task: Pick<AssignedTask, 'spec' | 'migrated' | 'assignment'>,
 ): ContainerSpec {
@@ -97,7 +101,7 @@ export function buildContainerConfig(
   }
 }
 
-/** Returns an empty string to let the engine choose. */
+/** Returns the container's host name, or an empty string to let the engine choose. */
 function chooseHostname(task: AssignedTask, spec: ContainerSpec): string {
   if (spec.Hostname) return spec.Hostname
   // In the host's network, the engine gives a container the host's name.
@@ -105,7 +109,10 @@ function chooseHostname(task: AssignedTask, spec: ContainerSpec): string {
   return keptHostname(task) ?? ''
 }
 
-/** Returns a secret as a variable's value, without the final newline that `echo` adds. No error quotes it. */
+/**
+ * Returns a secret as a variable's value, without the final newline that `echo` adds. The errors never contain the
+ * value.
+ */
 function secretText(id: string, dependencies: Dependencies): string {
   const secret = dependencies.secret(id)
   if (secret === undefined) throw new Error(`the node has not received secret ${id}`)

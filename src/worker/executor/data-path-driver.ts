@@ -1,3 +1,5 @@
+// The engine's network and endpoint settings for Skep's own network plugin. The plugin connects containers to the data
+// path, which is Skep's implementation of overlay networks.
 import {
   addressOption,
   dnsServersOption,
@@ -49,9 +51,10 @@ export const dataPathDriver: OverlayDriver = {
 
 /**
  * A variant of `dataPathDriver` that hides the subnet from the engine, and sets each container's address itself. The
- * engine rejects a second network with the same subnet. Skep needs one beside the local bridge of a node that has just
- * gained overlay support. It also needs one for an `unlistedNetwork`, and before Docker 28 for each task in the proxy
- * network.
+ * engine rejects a second network with the same subnet. Skep uses this variant in three cases:
+ * - The node has just gained overlay support, and its fallback bridge still has the subnet.
+ * - The engine must not learn the container's address (see `unlistedNetwork`).
+ * - Before Docker 28, for the per-task engine networks through which tasks join the HTTP proxies' network.
  */
 export const subnetHidingDriver: OverlayDriver = {
   ...dataPathDriver,

@@ -1,6 +1,6 @@
 import type { EngineDirectories } from '../engine/directories.js'
 
-/** The engine's data on this host, and the parts of it that Skep may remove. Methods throw `SwarmError`. */
+/** The disk cleaner's access to the engine's images and containers. Methods throw `SwarmError`. */
 export interface EngineDisk {
   /** Known after `Executor.describe`. */
   readonly directories: EngineDirectories | undefined
@@ -14,11 +14,11 @@ export interface EngineDisk {
   pulledImages(): Promise<readonly PulledImage[]>
   /** Removes an image without force. A task that needs an image meanwhile waits for the end of the removal. */
   removeImage(image: PulledImage): Promise<void>
-  /** Lists the stopped containers among `ids` that can go without losing a volume. */
+  /** Lists the stopped containers among `ids` that can be removed without losing a volume. */
   removableContainers(ids: readonly string[]): Promise<readonly string[]>
   /** Removes a container without force. */
   removeContainer(id: string): Promise<void>
-  /** Adds up the engine's data, which takes long for large volumes. */
+  /** Measures the engine's disk usage, like `docker system df`. That takes long for large volumes. */
   sizes(signal: AbortSignal): Promise<EngineSizes>
 }
 

@@ -1,3 +1,5 @@
+// The interfaces through which the agent runs tasks: one `Executor` per node, and one `Controller` per task. Below, a
+// proxy is a task that runs Skep's HTTP reverse proxy, and a site is a service to which the proxies route requests.
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import type { LogMessage, LogOptions } from '../../model/logs/logs.js'
 import type { ContainerStatus, PortFault } from '../../model/objects.js'
@@ -9,7 +11,7 @@ import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 import type { EngineDisk } from './engine-disk.js'
 import type { Meter } from './meter.js'
 
-/** How long to wait for a container to listen on its ports. After that, the agent reports it as portless. */
+/** How long to wait for a container to listen on its ports. After that, the agent reports a timeout. */
 export const listenTimeoutMs = 10_000
 
 /** The agent's interface to the container engine. Implemented in `dockerd/` and `sim/`, which share a test suite. */
@@ -34,11 +36,11 @@ export interface Executor {
   /** Force-removes the container of a task that the agent no longer knows. */
   removeTaskContainer(containerId: string): Promise<void>
   /**
-   * Stops and removes the task containers that this daemon created in earlier memberships.
+   * Stops and removes the task containers that this daemon created under an earlier node ID, before it left a swarm.
    * @param nodeId the node whose containers stay. Undefined after the node has left, which removes the containers and
    * files of all tasks.
    * @returns how many containers there were.
-   * @throws {SwarmError} if the engine is down, or one of them may still run.
+   * @throws {SwarmError} if the engine is down, or one of the containers may still run.
    */
   removeFormerTasks(nodeId: string | undefined, signal: AbortSignal): Promise<number>
   /**
@@ -97,8 +99,8 @@ export interface Dependencies {
     onProgress?: (text: string) => void,
   ) => Promise<boolean>
   /**
-   * Set if the container will never start. `prepare` then creates no volume or directory, because a move or a restore
-   * may still put data there.
+   * Set for a dry run, whose container never starts. `prepare` then creates no volume or directory, because a volume
+   * move or a restore may still put data there.
    */
   readonly isPreflight?: true
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
@@ -116,6 +118,7 @@ export interface FileMount {
   readonly target: string
 }
 
+/** The access to a proxy's container that a `ProxyLink` needs. */
 export interface ProxyContainer {
   readonly api: EngineApi
   /** Creates the task's private directory in memory, and returns its path. */
@@ -126,7 +129,9 @@ export interface ProxyContainer {
 
 /** skepd's connection to the container of a proxy. */
 export interface ProxyLink {
-  /** The `Sites.protections` that the proxy has loaded. Undefined until a `reload` has confirmed them. */
+  /**
+   * Hashes of the passwords and allow lists that the proxy has loaded. Undefined until a `reload` has confirmed them.
+   */
   readonly protections?: readonly string[]
   /** Writes the proxy's configuration, and returns the mount through which the container reads it. */
   mount(): Promise<FileMount>
@@ -157,8 +162,9 @@ export interface Controller {
   update(task: AssignedTask): Promise<void>
   /**
    * Pulls the image, and creates the networks, volumes and container, so that `start` only has to run the process. The
-   * task's predecessor may still run, and stops only if this succeeds. So do every check here that can run while the
-   * predecessor is running. While the task lacks its cluster volumes (`awaitsVolumes`), this ends after the image.
+   * task that this one replaces may still run, and is stopped only if this step succeeds. So every check that is
+   * possible at this point belongs here, and not in `start`. While the task lacks its cluster volumes
+   * (`awaitsVolumes`), this ends after the image.
    * @param onProgress gets a message for the task's status now and then during a long pull.
    */
   prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void>
@@ -174,8 +180,8 @@ export interface Controller {
   ): Promise<void>
   /**
    * Resolves when the container accepts connections. If it never does, the promise stays pending until `signal` aborts.
-   * Until then, ports that open later become reachable too. If this method is not implemented, a running container is
-   * assumed to be listening.
+   * The implementation keeps watching until `signal` aborts, so that ports that open later become reachable too. If
+   * this method is not implemented, a running container is assumed to be listening.
    * @param onFault gets the reason why the container is not ready, or undefined if there is none.
    * @param isFirstStart whether the task has yet to be healthy. A site without a health check must then also respond to
    * a request.
@@ -189,7 +195,7 @@ export interface Controller {
   listensNow?(signal: AbortSignal): Promise<boolean>
   /** Present if the task runs a proxy. */
   readonly proxy?: Pick<ProxyLink, 'protections' | 'reload' | 'ask' | 'metrics' | 'schemesAt'> | undefined
-  /** See `TaskReport.mainPort`. Call it after `listening`. */
+  /** Returns the first routed or published TCP port that was found open. Call it after `listening`. */
   mainPort?(): number | undefined
   /** True if neither the image nor the spec names a port. Call it right after `start`. */
   namesNoPort?(): boolean

@@ -1,3 +1,4 @@
+// The errors with which tasks fail. Their texts appear in the ERROR column of `docker service ps`.
 import { errorText } from '../../model/errors.js'
 import { formatBytes } from '../../model/text/units.js'
 import { TaskError } from './interface.js'
@@ -30,7 +31,7 @@ function shortenOutput(output: string | null | undefined): string {
   return line.length > longestCheckOutput ? `…${line.slice(-longestCheckOutput)}` : line
 }
 
-/** Quotes a health check's output, to follow an error. Returns nothing if there is no output. */
+/** Quotes a health check's output, to follow an error. Returns an empty string if there is no output. */
 export function formatLastCheck(output: string | null | undefined): string {
   const end = shortenOutput(output)
   return end === '' ? '' : ` (last check: ${end})`
@@ -66,7 +67,10 @@ export function unhealthyError(exitCode: number, lastCheck = ''): TaskError {
   return exitError(exitCode, cause, 'unhealthy') ?? new TaskError(cause, { exitCode, failure: 'unhealthy' })
 }
 
-/** Reports a starting container whose health check has given up. The agent then repeats the step, and so waits on. */
+/**
+ * Returns the error for a starting container that the engine reports as unhealthy, but that may still recover. The
+ * error is temporary, so the agent repeats the start step, and keeps waiting.
+ */
 export function notHealthyYet(lastCheck = ''): TaskError {
   return new TaskError(`its health check has not passed yet${lastCheck}`, {
     temporary: true,

@@ -1,3 +1,4 @@
+// Translates a task's swarm networks into the engine's network and endpoint settings. This file does no I/O.
 import { parseIpSubnet, withoutPrefix } from '../../model/networks/ip.js'
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
@@ -54,9 +55,9 @@ export function listOverlayNetworks(task: Pick<AssignedTask, 'networks'>): reado
 }
 
 /**
- * Returns a site's attachment to the proxy network, if the task is in another network too. The engine must not learn
- * that address. Docker resolves the container's host name to all its addresses, in random order, and the task's peers
- * cannot reach this one.
+ * Returns the network in which the engine must not learn the task's address, if any. That is the network of the HTTP
+ * proxies, for a task that is not a proxy and is in another network too. Docker resolves a container's host name to all
+ * its addresses, in random order, and the task's peers cannot reach the address in the proxies' network.
  */
 export function unlistedNetwork(
   task: Pick<AssignedTask, 'networks' | 'serviceAnnotations'>,
@@ -89,8 +90,9 @@ export function hasEngineRoute(task: Pick<AssignedTask, 'networks'>): boolean {
 }
 
 /**
- * Returns the address settings of an engine network for one task. Such networks can share a subnet, because their ranges
- * differ and they have no gateway. Docker before 28 always reserves a gateway.
+ * Returns the IPAM settings for an engine network that only one task uses, with that task's address as the whole range.
+ * Such networks can share a subnet, because their ranges differ and they have no gateway. Docker before 28 always
+ * reserves a gateway.
  */
 export function privateIpam({ network, addresses: [address = ''] }: AssignedNetwork) {
   const config = network.ipam?.configs.find(

@@ -18,11 +18,11 @@ import type { SessionClient } from '../session-client.js'
 const queryTimeoutMs = 15_000
 const queryAgainMs = 1000
 const sizesTimeoutMs = 15_000
-/** How long `prune` waits for pulls to end. */
+/** How long `prune` waits for running image pulls to finish. */
 const pullsTimeoutMs = 10_000
 const pullsPollMs = 100
 
-/** The built images that this node stores, so that other nodes can copy them. */
+/** The images that Skep has built, and that this node stores so that other nodes can copy them. */
 export interface StoredImages {
   /**
    * Deletes the images that no recent service spec uses. A dry run only lists them.
@@ -34,6 +34,7 @@ export interface StoredImages {
   ): Promise<Pick<PruneReport, 'builds' | 'storedBytes'> & { readonly freedBytes: number }>
 }
 
+/** The parts of the agent that the `Cleaner` uses. */
 export interface CleanerHost {
   readonly engine: EngineDisk
   readonly stored: StoredImages | undefined
@@ -48,7 +49,7 @@ export interface CleanerHost {
 interface Cleaned {
   readonly done: readonly CleaningStep[]
   readonly warnings: string[]
-  /** True if a pull has ended the work early. */
+  /** True if the cleaning stopped early, because an image pull was running. */
   readonly isInterrupted: boolean
 }
 
@@ -60,7 +61,11 @@ export interface LocalTask {
 /** One removal that frees disk space. */
 type CleaningStep = { readonly image: PulledImage } | { readonly container: string }
 
-/** Removes images that Skep has pulled and nothing needs. Calls must not overlap. See "Disks" in ../DESIGN.md. */
+/**
+ * Frees disk space on this node. It removes the images that Skep has pulled and no service needs any longer, which it
+ * learns from the leader. Under disk pressure, it also removes the containers of old tasks. Calls must not overlap. See
+ * "Disks" in ../DESIGN.md.
+ */
 export class Cleaner {
   readonly #env: Env
   readonly #host: CleanerHost
@@ -72,13 +77,13 @@ export class Cleaner {
     this.#host = host
   }
 
-  /** Takes the leader's response to a query. */
+  /** Receives the leader's response to an `images-query` message: the names that some service still needs. */
   onNeeded(query: number, names: readonly string[]): void {
     if (query === this.#query) this.#onResponse?.(names)
   }
 
   /**
-   * Removes images until `isEnough`.
+   * Removes unneeded images and containers, one by one, until `isEnough` returns true.
    * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
    */
   async clean(isEnough: () => boolean): Promise<Cleaned> {
@@ -165,7 +170,7 @@ export class Cleaner {
 
   async #plan(): Promise<readonly CleaningStep[]> {
     const { engine, tasks, isUnderPressure } = this.#host
-    // The logs of ended tasks are worth more than old images, so they go only under pressure.
+    // Remove the containers of ended tasks only under disk pressure, because their logs are lost with them.
     const containers = await engine.removableContainers(
       isUnderPressure() ? listOldEndedContainers(tasks()) : [],
     )
@@ -184,7 +189,10 @@ export class Cleaner {
     return names.filter((name) => !needed.has(name))
   }
 
-  /** Asks the leader which of the images a service needs. It repeats the question, because sessions drop messages. */
+  /**
+   * Asks the leader which of the images a service needs. It resends the query until it gets a response, because
+   * messages are dropped while no session is open.
+   */
   async #ask(names: readonly string[]): Promise<readonly string[]> {
     const { session, stopped } = this.#host
     const query = ++this.#query
@@ -215,7 +223,10 @@ function isAssigned(image: PulledImage, tasks: readonly LocalTask[]): boolean {
   return unfinished.some(({ task }) => keys.includes(imageKey(task.spec.ContainerSpec?.Image ?? '')))
 }
 
-/** Returns the containers of ended tasks, oldest first. Each slot keeps its last one, whose log says why it ended. */
+/**
+ * Returns the containers of ended tasks, oldest first. Leaves out the newest one of each slot (replica), because its
+ * log says why the task ended.
+ */
 function listOldEndedContainers(tasks: readonly LocalTask[]): readonly string[] {
   const ended = tasks
     .filter((localTask) => hasEnded(localTask) && localTask.status.container !== undefined)
@@ -227,10 +238,10 @@ function listOldEndedContainers(tasks: readonly LocalTask[]): readonly string[] 
 }
 
 /**
- * Lists all that may be removed, the most dispensable first: images without containers, then each container, followed
- * by its image if that was the last one.
- * @param images those that nothing needs, least recently used first.
- * @param containers those that may be removed, oldest first.
+ * Orders the removals, the most dispensable first. Images without containers come first. Then comes each container,
+ * followed by its image if no other container uses that image.
+ * @param images the images that no service needs, least recently used first.
+ * @param containers the containers that may be removed, oldest first.
  */
 function orderSteps(images: readonly PulledImage[], containers: readonly string[]): readonly CleaningStep[] {
   const steps: CleaningStep[] = []

@@ -17,7 +17,7 @@ import type { EngineDisk } from '../../executor/engine-disk.js'
 import { Cleaner, type CleanerHost } from './cleaner.js'
 
 const checkEveryMs = 5000
-/** The time until the next cleaning, unless an image is pulled or the pressure changes. */
+/** The minimum time between two cleanings. A new image, or a change of the pressure or the threshold, ends it early. */
 const cleanAgainMs = 60_000
 /** Cleaning stops at this fraction of the disk usage that triggers it: at 70 % for a threshold of 80 %. */
 const cleanedFraction = 7 / 8
@@ -34,9 +34,16 @@ export interface DiskMonitorHost extends Pick<CleanerHost, 'session' | 'tasks' |
   readonly onPressure: () => void
 }
 
-/** Watches the disks of this node: reports disk pressure, refills the ballast file, and removes old images. */
+/**
+ * Checks the free space on this node periodically. It reports disk pressure (a nearly full disk) to the managers, and
+ * runs the `Cleaner` when the usage exceeds a threshold. It also refills the ballast: files that only reserve space,
+ * and that skepd deletes when one of its own writes finds the disk full.
+ */
 export class DiskMonitor {
-  /** The swarm's setting. Undefined if it is off, or no manager has sent it yet. */
+  /**
+   * The disk usage at which cleaning starts, a setting of the swarm. Undefined if cleaning is off, or no manager has
+   * sent the setting yet.
+   */
   cleanAbovePercent: number | undefined
   readonly #env: Env
   readonly #host: DiskMonitorHost
@@ -47,7 +54,7 @@ export class DiskMonitor {
   #cancelCheck: () => void = () => undefined
   #refill: Promise<void> | undefined
   #isCleaning = false
-  /** When the last complete cleaning ran, and its inputs. */
+  /** When the last uninterrupted cleaning ended, with the pull count, pressure and threshold that it started with. */
   #cleaned: { readonly atMs: number; readonly inputs: unknown } | undefined
 
   constructor(env: Env, host: DiskMonitorHost) {
@@ -116,7 +123,7 @@ export class DiskMonitor {
   }
 
   /**
-   * Removes all images that Skep has pulled or stored and no service needs, regardless of free space free space.
+   * Removes all images that Skep has pulled or stored and no service needs, regardless of the free space.
    * @throws {SwarmError} Unavailable if the engine or the managers do not respond.
    */
   prune(dryRun: boolean): Promise<PruneReport> {
@@ -168,8 +175,8 @@ export class DiskMonitor {
 
   #refillBallast(): void {
     const { refillBallast, dataRoot } = this.#host.own
-    // The ballast reserves disk space for emergencies. Refill it only while a third of the free space would be enough,
-    // or the ballast itself would fill the disk.
+    // Refill the ballast only if the disk would not count as full even with a third of its free space. Otherwise the
+    // ballast itself could fill the disk.
     const hasFreeSpace = () =>
       !this.#stopped.signal.aborted &&
       this.#measure(dataRoot).some(
@@ -180,7 +187,7 @@ export class DiskMonitor {
       .finally(() => (this.#refill = undefined))
   }
 
-  /** Leaves out the directories that this host does not have. The engine may run in a virtual machine. */
+  /** Measures the disk of each path. Skips paths that this host does not have, because the engine may run in a VM. */
   #measure(...paths: readonly (string | undefined)[]): readonly MeasuredDisk[] {
     const disks: MeasuredDisk[] = []
     for (const path of new Set(paths)) {

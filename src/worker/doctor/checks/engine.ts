@@ -1,3 +1,4 @@
+// The checks of `skep doctor` for the container engine. Each `check` names a field of `Facts`, and judges its value.
 import type { EngineInfo } from '../../../client/responses.js'
 import type { EngineState } from '../facts.js'
 import { fail, affecting, ok, warn, type Verdict } from '../finding.js'

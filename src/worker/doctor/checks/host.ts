@@ -1,3 +1,5 @@
+// The checks of `skep doctor` for the host's disks and the API's listeners. Each `check` names a field of `Facts`, and
+// judges its value. An empty list of verdicts prints nothing.
 import { findWorstPressure } from '../../../model/nodes/disk.js'
 import { fail, ok, warn } from '../finding.js'
 import { check } from './check.js'
@@ -8,8 +10,9 @@ const syncWarnMs = 100
 const syncFailMs = 1000
 const megabyte = 2 ** 20
 const spaceWarnBytes = 1024 * megabyte
-// `docker system prune` would also delete stopped containers, with the files that they have written.
-// `docker image prune` would delete the images for rollbacks, which have no tags.
+// The advice for a full disk. It avoids `docker system prune`, which would also delete stopped containers with the
+// files that they have written. It avoids `docker image prune`, which would delete the untagged images that rollbacks
+// need.
 const spaceFix =
   'Enlarge the disk, or delete the build cache on this node: `docker builder prune -f`. In a swarm, remove old images with skep prune'
 

@@ -1,3 +1,5 @@
+// The checks of `skep doctor` for this node's connection to the managers, and for the health of the swarm. Each `check`
+// names a field of `Facts`, and judges its value. An empty list of verdicts prints nothing.
 import { formatTime } from '../../../model/text/time.js'
 import type { ManagerLink } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'

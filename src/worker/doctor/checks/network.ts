@@ -1,3 +1,5 @@
+// The checks of `skep doctor` for this node's networking. Each `check` names a field of `Facts`, and judges its value.
+// A verdict that is wrapped in `affecting` is also reported to the managers, because it affects services.
 import { portKeptMinutes } from '../../../model/networks/host-ports.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
@@ -35,6 +37,7 @@ export const networkChecks = [
   }),
   check('cluster port', 'clusterPort', (state) => judgePort('TCP', state)),
   check('data path port', 'dataPort', (state) => (state === undefined ? [] : judgePort('UDP', state))),
+  // One check for each kind of destination to which test packets were sent, such as the gateway or other nodes.
   ...goalChecks.map(({ name, judge }) =>
     check(name, 'packets', (results) => (results ? judge(results) : [])),
   ),

@@ -1,3 +1,4 @@
+// Measures the free space and the write latency of this node's disks, for `skep doctor`.
 import { existsSync, statSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'

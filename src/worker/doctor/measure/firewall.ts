@@ -4,13 +4,17 @@ import type { MappedPort } from '../../dataplane/interface.js'
 import { containsPort, parsePortMatch } from '../../dataplane/plan/user-rules.js'
 import { isOnLoopback } from '../../dataplane/ports/listening-sockets.js'
 
-/** Matches rules for the containers' own requests, for one container, or for one published port. */
+/**
+ * Matches the rules that `findMissedRules` ignores, because they are not meant to close a container port to the
+ * outside: rules for traffic from containers, for one container's address, or for a published port.
+ */
 const otherTraffic =
   /(?<!!) (-i (docker|br-)|-o (?!docker_gwbridge)|-s 172\.(1[6-9]|2\d|3[01])\.|-d \S+\/32|--ctorigdstport)/
 
 /**
- * Finds rules in DOCKER-USER that close a container's port, while no rule names its port in the routing mesh. They work
- * with Compose, but here the firewall sees the published port.
+ * Finds firewall rules in the chain DOCKER-USER that fail to close a published port, for `skep doctor`. Take a service
+ * that publishes 8080:80. Under Compose, a rule that drops port 80 blocks it, because the chain sees the container's
+ * port. With the routing mesh, the chain sees port 8080, so the port stays open unless another rule names it.
  */
 export async function findMissedRules(runner: CommandRunner, ports: readonly MappedPort[]) {
   const mapped = ports

@@ -1,3 +1,4 @@
+// Tests the connection from this node to a manager, for `skep doctor`.
 import { readFile } from 'node:fs/promises'
 import { request } from 'node:https'
 import { connect, type Socket } from 'node:net'

@@ -1,3 +1,4 @@
+// Finds conflicts between Skep's networking and the host, for `skep doctor`: ports in use, and overlapping subnets.
 import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
 import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { addressesOverlap } from '../../dataplane/addresses.js'
@@ -37,7 +38,7 @@ export async function findClashes(
   }[],
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
-  // Nothing is behind an empty bridge, such as a former fallback network.
+  // Ignore the route of an engine's bridge that is down. No container is attached to it, so nothing is unreachable.
   const routes = (await hostRoutes(runner)).filter(
     ({ device, isDown }) => !(isDown && device.startsWith('br-')),
   )

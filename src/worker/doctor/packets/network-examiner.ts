@@ -13,13 +13,17 @@ import { Prober } from './prober.js'
 import { probeNextPath, SwitchCheck } from './switch-check.js'
 import { toVerdict } from './verdicts.js'
 
-/** How many other nodes each node tries regularly. */
+/** How many other nodes the periodic search probes. */
 const watchedNodes = 10
 
 /** A new fault counts only if it is still there after this time. */
 const confirmMs = 5000
 
-/** Probes this node's data plane. `examine` sends all probes. A periodic search sends those that reach no service. */
+/**
+ * Tests this node's container networking with real packets, called probes. Each probe has a goal, such as the gateway,
+ * another node or a service's virtual IP. `examine` sends all probes, for `skep doctor`. A periodic search for faults
+ * normally sends only the probes that connect to no service.
+ */
 export class NetworkExaminer {
   readonly switchCheck: SwitchCheck
   readonly #network: NodeNetwork
@@ -36,12 +40,15 @@ export class NetworkExaminer {
     this.#watch = new FaultWatch(env, () => this.#findFaults())
   }
 
-  /** The lasting faults of the data plane. */
+  /** The faults that two consecutive searches have found. */
   get faults(): readonly DataPathFault[] {
     return this.#watch.faults
   }
 
-  /** Sends all probes. It also renews `faults`, because people examine a node after they have repaired it. */
+  /**
+   * Sends all probes. It also starts a new search for `faults`, because users often run `skep doctor` after they have
+   * repaired it.
+   */
   async examine(): Promise<readonly PathProbeResult[]> {
     const topology = this.#getTopology()
     if (topology === undefined) return []
@@ -74,7 +81,8 @@ export class NetworkExaminer {
     const probes = [...outward, ...serviceProbes(topology, outward)].filter(
       ({ goal }) => goal === 'gateway' || goal === 'outside' || failed.includes(goal),
     )
-    // Ignore a router that does not reply to the host's pings either. It would cause a trace in every search.
+    // Ignore a lost probe if the router ignores the host's own pings too. Otherwise every search would trace that probe
+    // through the firewall.
     const results = await prober.run(
       [...probes, ...buildNodeProbes(topology, watchedNodes)],
       ({ hasReplyForHost }) => hasReplyForHost !== false,
@@ -92,7 +100,10 @@ export class NetworkExaminer {
     return faults
   }
 
-  /** Returns the probes to the outside. An internal gateway network gets none, because they would wrongly succeed. */
+  /**
+   * Returns the probes to the host and beyond. Returns none if `docker_gwbridge` is an internal network, because the
+   * probes would succeed although containers cannot get out.
+   */
   #outwardProbes(prober: Prober, { gatewayNamespace }: ProbeTopology) {
     return this.#network.dataPath?.gateway?.settings.Internal ? [] : prober.outwardProbes(gatewayNamespace)
   }
@@ -105,7 +116,10 @@ export class NetworkExaminer {
   }
 }
 
-/** Returns no goal while another node is unreachable: that explains why its services fail, and is not this node's fault. */
+/**
+ * Returns the goals of the failed probes. Returns none while another node is unreachable, because that explains why its
+ * services fail, and is not this node's fault.
+ */
 function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] {
   const goals = results.filter((probe) => toVerdict(probe).result === 'fail').map(({ probe }) => probe.goal)
   return goals.includes('node') ? [] : goals
@@ -120,7 +134,7 @@ function serviceProbes(topology: ProbeTopology, outward: readonly PathProbe[]): 
   return [...buildVirtualIpProbes(topology), ...buildPortProbes(topology, address)]
 }
 
-/** Looks for faults of the data plane regularly, so that the node can report them without a person asking. */
+/** Searches for network faults periodically, so that the node reports them even if nobody runs `skep doctor`. */
 export class FaultWatch {
   readonly #env: Env
   readonly #find: () => Promise<readonly DataPathFault[]>
@@ -137,7 +151,10 @@ export class FaultWatch {
     this.#searchAfter(faultSearchMs)
   }
 
-  /** The confirmed faults. A fault is confirmed if the search before it also found one on the same node. */
+  /**
+   * The confirmed faults. A fault is confirmed if the search before it also found a fault with the same peer, or with
+   * no peer.
+   */
   get faults(): readonly DataPathFault[] {
     return this.#faults
   }

@@ -1,4 +1,6 @@
-// Reads the kernel's trace of packets through netfilter (`meta nftrace`). Pure.
+// Decodes the kernel's netfilter trace (`meta nftrace`) into the path that each test packet (probe) took through the
+// host's firewall, so that `skep doctor` can name the rule that dropped it. tracer.ts installs the temporary nftables
+// table that turns the trace on. This file does no I/O.
 import {
   attributeIp,
   attributeText,
@@ -21,8 +23,12 @@ export interface PacketPath {
   header: Header
   /** The names of the chains in which a rule matched or a policy applied. */
   readonly chains: string[]
+  /** True if the packet got through the whole firewall, and so left the host or reached a local socket. */
   hasPassed: boolean
-  /** The nftables chain that dropped or rejected the packet. Without `handle`, its policy did. */
+  /**
+   * The nftables chain that dropped or rejected the packet. `handle` identifies the rule, and is absent if the chain's
+   * policy dropped the packet.
+   */
   drop?: { readonly family: string; readonly table: string; readonly chain: string; readonly handle?: number }
 }
 
@@ -56,7 +62,7 @@ const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 5: 'net
 
 /**
  * Returns the paths of the packets that a rule of `table` has traced, in the order in which they began.
- * @param mark the source port of the probe.
+ * @param mark the source port of the probe. A TCP or UDP packet to that port is the reply.
  */
 export function decodePacketPaths(
   messages: readonly NetlinkMessage[],
@@ -81,6 +87,7 @@ export function decodePacketPaths(
     const header = decodeHeader(attributes, mark)
     if (hook !== undefined && header !== undefined) {
       const now = { hook, header, input: number(NFTA_TRACE.IIF) ?? 0, output: number(NFTA_TRACE.OIF) ?? 0 }
+      // A rule of the trace table has matched, which is where a packet's trace begins.
       if (handle !== undefined) {
         const packetPath = { ...now, chains: [], hasPassed: false }
         packetPaths.push(packetPath)

@@ -1,4 +1,6 @@
-// Chooses the probes between nodes and to services. Pure.
+// Chooses the test packets (probes) that `skep doctor` sends to other nodes, to virtual IPs and to published ports.
+// Most are sent from the network namespace of a container or of the gateway, so that they take the same path as real
+// traffic. This file does no I/O.
 import { groupBy } from '../../../env/group-by.js'
 import {
   tunnelPort,
@@ -14,6 +16,7 @@ import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { ingressTable } from '../../dataplane/plan/mesh.js'
 import type { PathProbe } from './probe.js'
 
+/** The swarm's overlay networks, and this node's containers in them. */
 export interface ProbeTopology {
   readonly tables: NetworkTables
   readonly endpoints: readonly Pick<LocalEndpoint, 'networkId' | 'sandbox'>[]
@@ -26,8 +29,9 @@ const sampleSize = 3
 
 /**
  * Returns a full-size ping for each other node, and a second one if the two nodes share an encrypted network. In an
- * encrypted swarm, each node also gets a ping through the tunnel, even if it shares no network with this one.
- * @param limit how many nodes to try. They are the next ones by index, which spreads all nodes' probes evenly.
+ * encrypted swarm, each node also gets a ping through the WireGuard tunnel, even if it shares no network with this one.
+ * @param limit how many nodes to try. Each node probes the nodes that follow it by index, so all nodes are probed
+ * equally often.
  */
 export function buildNodeProbes(topology: ProbeTopology, limit = Infinity): readonly PathProbe[] {
   const { tables, gatewayNamespace } = topology
@@ -50,7 +54,9 @@ export function buildNodeProbes(topology: ProbeTopology, limit = Infinity): read
     byNode: groupBy(listServing(endpoints), ({ nodeId }) => nodeId),
   }))
 
-  /** Returns a probe of a peer's containers in the first shared network that is encrypted, or that is not. */
+  /**
+   * Returns a probe of a peer's containers, in the first network on both nodes whose encryption equals `isEncrypted`.
+   */
   function probeSharedNetwork({ id, addr }: DataPathNode, isEncrypted: boolean): readonly PathProbe[] {
     const common = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
     if (common === undefined) return []
@@ -103,7 +109,10 @@ export function buildNodeProbe(
   return first === undefined ? [] : [{ goal: 'node', target, packets: [first, ...others], ...details }]
 }
 
-/** Returns probes of some virtual IPs. They use a port on which no one listens, so a container refuses them. */
+/**
+ * Returns probes of some virtual IPs. They use a port on which nothing listens. The container's refusal proves that the
+ * packet arrived.
+ */
 export function buildVirtualIpProbes(topology: ProbeTopology): readonly PathProbe[] {
   const probes: PathProbe[] = []
   for (const { namespace, ...table } of listLocalNetworks(topology)) {
@@ -153,7 +162,7 @@ function listRunningServices({ endpoints, services }: NetworkTable): readonly Da
 function listLocalNetworks({ tables, endpoints }: ProbeTopology) {
   const networks: (NetworkTable & { readonly namespace: string })[] = []
   for (const table of tables.networks.values()) {
-    // The proxy network would drop probes.
+    // Skip the network of the HTTP proxies, which carries only their connections and would drop probes.
     if (table.network.id === proxyNetwork.id) continue
     const namespace = endpoints.find(({ networkId }) => networkId === table.network.id)?.sandbox
     if (namespace !== undefined) networks.push({ ...table, namespace })

@@ -15,7 +15,10 @@ const traceMs = 250
 /** The most probes to trace in one run. They are traced one at a time. */
 const maxTraces = 8
 const probesAtOnce = 100
-/** How much smaller than full size the pings get. From 1500 bytes, this gives the usual MTUs down to 1280. */
+/**
+ * After a full-size ping is lost, pings that are smaller by these numbers of bytes find the path's MTU. Starting from
+ * 1500 bytes, they cover the usual MTUs down to 1280.
+ */
 const reductions = [8, 20, 40, 50, 60, 80, 100, 120, 150, 220]
 /** Addresses that are reserved for documentation, so they follow the default route. */
 const outsideAddress = '192.0.2.1'
@@ -24,7 +27,10 @@ const outsideAddress6 = '2001:db8::1'
 /** Returns a number by which a trace recognizes a probe. As a port, it is above the kernel's ephemeral range. */
 export const chooseMark = (env: Env): number => 61_000 + env.randomInt(4000)
 
-/** Sends probes, and finds out where on this host the lost ones end. */
+/**
+ * Sends the test packets (probes) of `skep doctor`. It sends a failed probe again with netfilter's trace turned on, to
+ * find out where on this host the packet is dropped.
+ */
 export class Prober {
   readonly #env: Env
   readonly #runner: CommandRunner
@@ -41,7 +47,8 @@ export class Prober {
 
   /**
    * Returns the probes of the host, its gateway and the outside.
-   * @param namespace one whose default route leads to the host. Without one, there are no probes.
+   * @param namespace the network namespace to send from. Its default route must lead to the host. Without one, there
+   * are no probes.
    */
   outwardProbes(namespace: string | undefined): readonly PathProbe[] {
     const host = namespace && this.#readDefaultGateway(namespace)
@@ -56,6 +63,7 @@ export class Prober {
         target: gateway,
         packets: [{ ...ping, address: gateway, bytes: 'full' }],
       })
+    // With a TTL of 2, the ping passes the host and expires at the first router, whose ICMP error counts as the reply.
     const outbound = (target: string, address: string) =>
       probes.push({ goal: 'outside', target, packets: [{ ...ping, address, hops: 2 }] })
     outbound('the first router', outsideAddress)
@@ -112,7 +120,7 @@ export class Prober {
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
       return await this.#examineLoss(probe, bytes)
     } catch (error) {
-      // The container has ended meanwhile.
+      // The network namespace is gone, because its container has ended meanwhile.
       return { probe, outcome: 'untried', bytes: 0, reason: errorText(error) }
     }
   }
@@ -139,14 +147,16 @@ export class Prober {
     return sendPacket(this.#env, packet, chooseMark(this.#env), replyTimeoutMs)
   }
 
-  /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */
+  /** Returns the next hop of a namespace's default route: `0.0.0.0` if the route names only an interface. */
   #readDefaultGateway(namespace: string | undefined): string | undefined {
     const routes = libc.inNamespace(namespace, () => readFileSync('/proc/thread-self/net/route', 'utf8'))
     const [, hop] = /^\S+\t0{8}\t(\w{8})\t(?:\S+\t){4}0{8}\t/m.exec(routes) ?? []
     return hop && Buffer.from(hop, 'hex').reverse().join('.')
   }
 
-  /** Whether a namespace has an IPv6 default route. The kernel lists a rejecting one on `lo`. */
+  /**
+   * Whether a namespace has an IPv6 default route. Ignores the unreachable default route that the kernel lists on `lo`.
+   */
   #hasIpv6Route(namespace: string | undefined): boolean {
     const path = '/proc/thread-self/net/ipv6_route'
     const routes = libc.inNamespace(namespace, () => (existsSync(path) ? readFileSync(path, 'utf8') : ''))

@@ -1,4 +1,5 @@
-// Writes the commands that make a firewall accept the packets that it has dropped. Pure.
+// Builds the advice of `skep doctor` when a firewall rule has dropped a test packet (probe): the ufw, firewalld, nft or
+// iptables command that would accept such packets. This file runs no command.
 import type { DroppingRule } from './rules.js'
 import type { PacketEnd } from './tracer.js'
 
@@ -13,7 +14,9 @@ interface PacketMatch {
   readonly isReply?: boolean
 }
 
-/** Returns a sentence with the commands that let the packets through, in the words of the firewall that owns the rule. */
+/**
+ * Returns a sentence with the commands that let the packets through, in the syntax of the firewall that owns the rule.
+ */
 export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   if (rule.table === 'inet skep')
     return 'This rule is Skep’s own. See why the node has it: `skep status; skep doctor --network`'
@@ -25,15 +28,16 @@ export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
 }
 
+/** Returns the packets that must be accepted. For forwarded packets, that includes the replies. */
 function buildPacketMatches(end: PacketEnd): readonly [PacketMatch, ...PacketMatch[]] {
   const { hook, input, output, source, protocol, port, isReply } = end
   // iptables cannot match the input interface after routing.
   const interfaces = { input: hook === 'postrouting' ? '' : input, output }
   if (isReply) return [{ ...interfaces, isReply }]
   if (hook === 'forward') return [interfaces, { input: output, output: input, isReply: true }]
-  // The probe stands for all packets of containers that pass the host.
+  // The probe represents all traffic of containers through the host, so match neither protocol nor port.
   if (hook.endsWith('routing') && protocol !== 'udp') return [interfaces]
-  // A UDP packet comes from another node. No one else needs that port.
+  // An incoming UDP packet is overlay traffic from another node, so open the port only for that source address.
   return [{ ...interfaces, protocol, port, ...(protocol === 'udp' && input !== '' && { source }) }]
 }
 
@@ -72,7 +76,7 @@ function nftCommand({ table, chain }: DroppingRule, packetMatch: PacketMatch): s
   return `nft 'insert rule ${table} ${chain} ${match} accept'`
 }
 
-/** Undefined if the rule is not one of ufw, or if its command cannot name these packets. */
+/** Returns the `ufw` command. Undefined if ufw does not own the rule, or its syntax cannot match these packets. */
 function ufwCommand({ hook, chains }: PacketEnd, { chain, text }: DroppingRule, packetMatch: PacketMatch) {
   const { input, output, source, protocol, port, isReply } = packetMatch
   // If a policy has dropped the packet, ufw is responsible if the packet has passed through its chains.

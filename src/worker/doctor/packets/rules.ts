@@ -1,4 +1,5 @@
-// Finds the text of the firewall rule that dropped a packet.
+// Finds the text of the firewall rule that dropped a test packet, so that `skep doctor` can quote it. The kernel's
+// trace names only the table, the chain and the rule's handle.
 import { CommandError, type CommandRunner } from '../../dataplane/apply/command-runner.js'
 import type { Hook, PacketPath } from './packet-paths.js'
 
@@ -54,7 +55,8 @@ export async function nftablesRule(
 }
 
 /**
- * Finds the rule of iptables-legacy that dropped a packet, by its counter. That firewall has no trace.
+ * Finds the rule of iptables-legacy that dropped a packet, by comparing the rules' byte counters before and after. The
+ * nftables trace does not cover that firewall.
  * @param before the output of `iptables-legacy-save -c` before the packet was sent.
  * @param bytes the packet's size. It distinguishes the rule from those that have dropped other packets meanwhile.
  */

@@ -1,4 +1,5 @@
-// Sends packets from any network namespace. Node.js has neither raw sockets nor namespaces.
+// Sends one test packet of `skep doctor` from any network namespace, and waits for the reply. It calls libc directly,
+// because Node.js supports neither raw sockets nor namespaces.
 import { closeSync } from 'node:fs'
 import { sleep, type Env } from '../../../env/env.js'
 import { libc, SystemCallError } from '../../../env/libc.js'
@@ -33,6 +34,7 @@ const socketTypes = { tcp: 1, udp: 2, icmp: 3 }
 const SOL_SOCKET = 1
 const SO_REUSEADDR = 2
 const IP_PMTUDISC_DO = 2
+/** Linux's socket option numbers and the ICMP types, for each IP version. */
 const ipv4 = {
   domain: AF_INET,
   any: '0.0.0.0',
@@ -56,7 +58,7 @@ const resendPolls = 16
 
 /**
  * Resends a packet until a reply arrives. It counts polls instead of time, so a busy process does not miss a reply.
- * @param mark the ID of the ping, or the source port.
+ * @param mark the number that identifies this packet and its reply: the ID of a ping, or else the source port.
  * @throws if the namespace is gone.
  */
 export async function sendPacket(
@@ -138,7 +140,7 @@ function isReplyToPing(received: Buffer, packet: Packet, mark: number, bytes: nu
   )
 }
 
-/** Returns an echo request that makes an IP packet of `bytes`, which is also its sequence number. */
+/** Returns an ICMP echo request whose IP packet is `bytes` long. `bytes` is also its sequence number. */
 function buildPing(packet: Packet, mark: number, bytes: number): Buffer {
   const { headerBytes, icmp } = getFamily(packet)
   const message = Buffer.alloc(bytes - headerBytes)

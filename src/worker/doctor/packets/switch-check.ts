@@ -1,3 +1,6 @@
+// The swarm turns the WireGuard encryption of its overlay traffic on or off in phases (see `encryptionPhases`). In a
+// `preparing` phase, each node tests whether it reaches its peers on the new path. It reports the result to the leader,
+// so that the switch does not cut nodes off.
 import { isDeepStrictEqual } from 'node:util'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
@@ -16,7 +19,10 @@ const probesAtOnce = 100
 /** Resolves to whether the peer responds on the path to which the swarm is about to switch. */
 export type NextPathProbe = (tables: NetworkTables, peer: DataPathNode) => Promise<boolean>
 
-/** Pings the peer through the tunnel at full size. Before encryption ends, probes the peer's VXLAN port instead. */
+/**
+ * Returns a probe that sends a full-size ping through the WireGuard tunnel. If encryption is about to be turned off,
+ * probes the peer's unencrypted VXLAN port instead.
+ */
 export function probeNextPath(env: Env): NextPathProbe {
   return async ({ encryption, port }, { id, index, addr }) => {
     if (encryption === 'preparing-off')
@@ -46,7 +52,10 @@ export class SwitchCheck {
     this.#silentPeers = silentPeers
   }
 
-  /** Undefined outside a switch, and until the first probes of a phase have ended. */
+  /**
+   * The phase, and the peers that do not respond. Undefined outside a switch, and until a phase's first probes have
+   * ended.
+   */
   get progress(): EncryptionProgress | undefined {
     return this.#progress
   }
@@ -56,7 +65,7 @@ export class SwitchCheck {
     this.#onChange = listener
   }
 
-  /** @param tables the tables that the kernel has now. Undefined ends all probes. */
+  /** @param tables the overlay network state that is now in effect on this node. Undefined ends all probes. */
   update(tables: NetworkTables | undefined): void {
     const phase = tables?.encryption ?? 'off'
     const isNewPhase = phase !== (this.#tables?.encryption ?? 'off')
@@ -73,7 +82,7 @@ export class SwitchCheck {
     const tables = this.#tables
     if (signal.aborted || tables?.encryption === undefined) return
     const peers = listNeededPeers(tables, this.#silentPeers())
-    // A local error, such as a missing tunnel, would also stop the containers' packets.
+    // Count a local error, such as a missing tunnel, as no response. It would stop the containers' packets too.
     const responses = await Promise.all(
       mapLimit(peers, probesAtOnce, (peer) => this.#probe(tables, peer).catch(() => false)),
     )
@@ -90,7 +99,10 @@ export class SwitchCheck {
   }
 }
 
-/** Lists the nodes to which this one can send connections now. A path that is already broken delays no switch. */
+/**
+ * Lists the other nodes that run containers to which this node may connect. Leaves out the nodes that are already
+ * unreachable (`silent`), so that they do not delay the switch.
+ */
 function listNeededPeers(tables: NetworkTables, silent: ReadonlySet<string>): readonly DataPathNode[] {
   const peers = new Set<DataPathNode>()
   for (const { endpoints } of tables.networks.values()) {

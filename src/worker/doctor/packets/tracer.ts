@@ -1,3 +1,5 @@
+// Finds out where the host's firewall drops a test packet (probe) of `skep doctor`. A temporary nftables table turns on
+// the kernel's trace for the packets that carry a given number, the mark.
 import { readFile } from 'node:fs/promises'
 import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
@@ -22,7 +24,9 @@ export interface TraceOptions {
   readonly table: string
   /** The ID of the pings, and the source port of other probes. */
   readonly mark: number
-  /** UDP ports of encrypted tunnels. Their packets hide the mark, so a sample of all is traced. */
+  /**
+   * The UDP ports of encrypted tunnels. Encryption hides the mark, so a sample of all packets to these ports is traced.
+   */
   readonly tunnelPorts: readonly number[]
 }
 
@@ -44,6 +48,7 @@ export async function withTrace<T>(
   work: (trace: Trace) => Promise<T>,
 ): Promise<T> {
   const { table, mark, tunnelPorts } = options
+  // Adding the table first makes the deletion succeed even if the table does not exist.
   const remove = `add table inet ${table}\ndelete table inet ${table}\n`
   const names = await interfaceNames(runner)
   // The file is missing if the kernel has not loaded the module of iptables-legacy.
@@ -93,6 +98,7 @@ export async function withTrace<T>(
  * the trace shows the hook even if no firewall has a chain there.
  */
 function traceTable({ table, mark, tunnelPorts }: TraceOptions): string {
+  // Matches the mark as a 16-bit value at this byte offset from the start of the transport header.
   const at = (bytes: number) => `@th,${8 * bytes},16 ${mark}`
   // A VXLAN packet has the headers of UDP, VXLAN, Ethernet and IP before those of the probe.
   const vxlan = 'meta l4proto udp @th,64,8 8'

@@ -1,4 +1,5 @@
-// Judges the results of probes. Pure.
+// Turns the results of test packets (probes) into the messages and advice of `skep doctor`. Probes are grouped by their
+// goal, the kind of destination. This file does no I/O.
 import { fail, ok, skip, warn, type Verdict } from '../finding.js'
 import { suggestRemedy } from './remedies.js'
 import type { ProbeGoal, PathProbeResult } from './probe.js'
@@ -9,7 +10,10 @@ interface GoalTexts {
   readonly check: string
   /** The message for when no probe could be sent. */
   readonly untried: string
-  /** The verdict if a firewall rule drops the probe. It only warns where people often want such a rule. */
+  /**
+   * The verdict if a firewall rule drops the probe. It is only a warning for goals that administrators often block on
+   * purpose.
+   */
   readonly ifDropped: typeof fail
 }
 
@@ -62,7 +66,8 @@ export function toVerdict(result: PathProbeResult): Verdict {
   }
   if (largestBytes === smallBytes) {
     const text = `${subject} get no answer, and neither do slightly smaller ones, but small ones do`
-    // Many routers refuse large pings. Between nodes, pings travel in UDP.
+    // Many routers drop large pings, so the loss proves nothing. But pings between nodes are wrapped in UDP, like all
+    // overlay traffic, so there the loss is a real fault.
     return goal === 'node'
       ? fail(text, 'Find the device between the nodes that drops large UDP packets')
       : skip(`cannot tell: ${text}`)

@@ -31,7 +31,11 @@ import { passThrough, upgrade } from './proxy.js'
 /** Limits how long skepd waits for its engine when it starts. */
 const startMs = 3000
 
-/** A container engine behind a Unix socket: Docker, or Podman's Docker-compatible service. */
+/**
+ * A container engine behind a Unix socket: Docker, or Podman's Docker-compatible service. The engine may start later
+ * than skepd, restart, or be upgraded at any time. So its version and features (`EngineFacts`) are cached, and read
+ * again after a failed connection or a change of its API version.
+ */
 export class DockerEngine implements HostEngine {
   readonly socketPath: string
   resumedInfo: EngineResponse | undefined
@@ -64,7 +68,8 @@ export class DockerEngine implements HostEngine {
    * Connects to an engine, and reads its version and features. A slow engine counts as unavailable until it responds.
    * @throws {SwarmError} Unavailable if the engine is unreachable; FailedPrecondition if it is in Docker's swarm mode,
    * supports none of Skep's API versions, or is not a container engine.
-   * @param awaitsMigration if true, Docker's swarm mode is not an error. The engine is unavailable while in that mode.
+   * @param awaitsMigration true if `skep migrate` may take over Docker's swarm, so swarm mode is not an error. The
+   * engine is unavailable while in that mode.
    */
   static async open(
     env: Env,

@@ -1,3 +1,7 @@
+// Proxies a client's request to the engine, and the engine's response to the client, unchanged. Plain requests go
+// through Node's HTTP parser on both sides, because the client's connection may also carry requests that Skep handles
+// itself. An upgrade request, as for `docker attach`, is piped as raw bytes once the engine has hijacked the
+// connection, which is Docker's term for turning it into a raw two-way stream.
 import {
   request as httpRequest,
   type IncomingHttpHeaders,
@@ -12,13 +16,7 @@ import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { engineUnreachable, keepOpen } from '../../../client/connection.js'
 import { bodyOfUpgrade, refusedUpgrade, serializeRequest } from '../../../client/upgrade-request.js'
 
-/**
- * Proxies a client's request to the engine, and the engine's response to the client, unchanged.
- *
- * Plain requests go through Node's HTTP parser on both sides, because the client's connection may also carry requests
- * for Skep. Upgraded connections are piped as raw bytes, once the response's head shows a hijack.
- */
-
+/** The headers that apply to only one connection, and that a proxy must not forward. */
 const hopByHop = new Set([
   'connection',
   'expect',
@@ -32,7 +30,7 @@ const hopByHop = new Set([
   'upgrade',
 ])
 
-/** Groups Node's flat `rawHeaders` by name, in their own spelling, and leaves out the hop-by-hop headers. */
+/** Groups Node's flat `rawHeaders` by name, keeping their capitalization, and leaves out the hop-by-hop headers. */
 function endToEnd(rawHeaders: readonly string[]): (readonly [name: string, values: string | string[]])[] {
   const headers = new Map<string, readonly [string, string | string[]]>()
   for (const [name = '', value = ''] of splitIntoChunks(rawHeaders, 2)) {

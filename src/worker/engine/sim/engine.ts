@@ -84,7 +84,7 @@ export class SimulatedEngine implements HostEngine {
     })
   }
 
-  /** The simulated engine does not support HTTP upgrades. Its routes say why, or that the container is missing. */
+  /** The simulated engine does not support HTTP upgrades. This sends the error that the route returns. */
   upgrade({ method = 'POST' }: IncomingMessage, socket: Duplex, _head: Buffer, path: string): void {
     void handleRequest(this.world, { method, path, body: undefined, signal: this.#closed.signal }).then(
       ({ status, body = Buffer.alloc(0) }) => {

@@ -89,7 +89,7 @@ export class SimJournal {
     this.#writes
       .run(() => this.#append())
       .catch((err: unknown) => {
-        // The file lacks these changes, so the next one rewrites it.
+        // The file lacks these changes, so rewrite it completely after the next change.
         this.#compactAtBytes = 0
         this.#env.log.error({ path: this.#path, err }, 'could not save the state of the simulated engine')
       })

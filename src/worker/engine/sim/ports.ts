@@ -1,6 +1,6 @@
 import { SwarmError } from '../../../model/errors.js'
 
-/** The start of Linux's ephemeral port range, from which Docker picks host ports. */
+/** Linux's default ephemeral port range, from which Docker picks host ports. */
 const firstEphemeral = 32768
 const lastEphemeral = 60999
 

@@ -1,3 +1,4 @@
+// With `--engine spawn`, skepd starts and supervises a dockerd of its own. This file builds its command line.
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 

@@ -12,6 +12,7 @@ import { getExecRoot, type EngineCommand, type SpawnSettings } from './command.j
 import { EngineLog } from './engine-log.js'
 import type { EngineHost } from './supervisor.js'
 
+/** The content of `engine.json`, through which a restarted skepd finds the dockerd that is still running. */
 const Record = Type.Object({
   pid: Type.Integer({ minimum: 1 }),
   metricsPort: Type.Optional(Type.Integer()),

@@ -10,7 +10,7 @@ const timeoutMs = 60_000
 /**
  * Asks dockerd whether it accepts the flags and the configuration file that it would get. This starts no engine, and
  * does not disturb one that runs.
- * @throws {SwarmError} InvalidArgument with dockerd's complaint; Unavailable if dockerd gives no verdict.
+ * @throws {SwarmError} InvalidArgument with dockerd's complaint; Unavailable if dockerd cannot be run, or times out.
  */
 export async function validateEngineSettings(binary: string, settings: SpawnSettings): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'skep-validate-'))
@@ -23,7 +23,8 @@ export async function validateEngineSettings(binary: string, settings: SpawnSett
     await writeFile(configPath, config)
     let verdict = await run(binary, ['--validate', ...args])
     if (verdict.output.includes('unknown flag: --validate')) {
-      // Docker 20.10 logs this line once it has accepted its settings. Then it fails on its data root.
+      // Docker 20.10 has no `--validate`, so really start it. It logs "Starting up" once it has accepted its settings,
+      // and then exits because `/dev/null` is not a usable data root.
       const { output } = await run(binary, [...args, '--log-level=info'])
       verdict = { isValid: output.includes('Starting up'), output }
     }

@@ -3,8 +3,9 @@ import type { AssignedNetwork } from '../task-networks.js'
 import type { EngineApi } from '../../engine/api.js'
 
 /**
- * Returns the settings that a network takes from its config-only network, or undefined if it names none. Docker 29 does
- * not show the subnets of a config-only network, so this reads them from a temporary network that is made from it.
+ * Returns the node's own settings for a swarm network that was created with `--config-from`, or undefined for other
+ * networks. They are in a local network that was created with `--config-only`. Docker 29 does not show the subnets of
+ * such a network, so this creates a temporary network from it, and reads that.
  * @param all the engine's networks.
  * @throws if this node does not have the config-only network.
  */

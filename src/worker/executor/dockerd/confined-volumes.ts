@@ -1,3 +1,5 @@
+// A deployer is a user who may deploy only certain stacks, and must not gain access to the host or to other stacks. The
+// services of a deployer are called confined, and have the label `confinedLabel`.
 import type { EngineVolume } from '../../../client/responses.js'
 import { ignoring } from '../../../env/expected-errors.js'
 import { confinedLabel, isNamedAfter } from '../../../model/access/access.js'
@@ -10,9 +12,9 @@ import { TaskError, type AssignedTask } from '../interface.js'
 import type { EngineApi } from '../../engine/api.js'
 
 /**
- * Checks the volumes of a deployer's task. The managers have checked the spec, but an existing
- * volume keeps its own driver and options, which may mount any path of the host.
- * @throws {TaskError}
+ * Checks the volumes of a deployer's task, and does nothing for other tasks. The managers have checked the spec, but a
+ * volume that already exists keeps its own driver and options, which may mount any path of the host.
+ * @throws {TaskError} if the task may not mount one of the volumes.
  */
 export async function checkConfinedVolumes(
   api: Pick<EngineApi, 'inspectVolume'>,
@@ -23,7 +25,7 @@ export async function checkConfinedVolumes(
   const stack = labels[stackLabel]
   if (labels[confinedLabel] === undefined || stack === undefined) return
   for (const { Type, Source: name = '', ReadOnly, VolumeOptions } of HostConfig?.Mounts ?? []) {
-    // Only an administrator can name a driver or its options.
+    // Skip mounts that name a driver or options. Only an administrator can have put those into the spec.
     const { Name: driver, Options = {} } = VolumeOptions?.DriverConfig ?? {}
     if (Type !== 'volume' || name === '' || !isPlainVolume({ Driver: driver || 'local', Options })) continue
     const volume = await api.inspectVolume(name, signal).catch(ignoring('NotFound'))
@@ -36,6 +38,7 @@ export async function checkConfinedVolumes(
   }
 }
 
+/** Checks a volume that is named after the deployer's stack. Returns why the task may not mount it, or undefined. */
 function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
   const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.[composeProjectLabel] ?? stack
   if (owner !== stack) return 'for another stack'

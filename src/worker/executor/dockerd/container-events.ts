@@ -55,7 +55,9 @@ export class ContainerEvents {
     return this.#received
   }
 
-  /** Counts the ends of the stream, and the attempts to open it that failed. A restart of the engine raises it. */
+  /**
+   * How often the event stream has ended, or failed to open. If the count is unchanged, the engine has not restarted.
+   */
   get breaks(): number {
     return this.#breaks
   }
@@ -65,7 +67,10 @@ export class ContainerEvents {
     return this.#ends.get(containerId) === 'signal'
   }
 
-  /** Whether dockerd has reported the container's exit without a signal before it. Podman's events have no such order. */
+  /**
+   * Whether dockerd has reported the container's exit without a signal before it. Always false on Podman, whose events
+   * are not in a reliable order.
+   */
   endedByItself(containerId: string): boolean {
     return this.#api.engine.kind === 'docker' && this.#ends.get(containerId) === 'exit'
   }
@@ -77,7 +82,7 @@ export class ContainerEvents {
     return () => deleteFrom(this.#listeners, containerId, listener)
   }
 
-  /** Prompts the container's listeners, as an event does. */
+  /** Calls the container's listeners, as if an event had arrived. */
   notify(containerId: string, diedWith?: number): void {
     for (const listener of this.#listeners.get(containerId) ?? []) listener(diedWith)
   }
@@ -128,7 +133,9 @@ export class ContainerEvents {
     }
   }
 
-  /** Does not filter Podman's events by action, because it has other names for them. */
+  /**
+   * Returns the filters for `GET /events`. Podman has other names for the actions, so there all actions are requested.
+   */
   #filters(): ListFilters {
     if (this.#api.engine.kind === 'docker') return { type: ['container'], event: stateChanges }
     return { type: ['container'] }

@@ -1,3 +1,5 @@
+// Predicates on the container states that Docker and Podman report. `configured`, `initialized`, `stopping` and
+// `stopped` exist only on Podman.
 import type { ContainerInspect } from '../../../client/responses.js'
 import { defaultRetries } from '../../engine/types.js'
 
@@ -16,8 +18,9 @@ export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running
 export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)
 
 /**
- * True if Docker calls the container unhealthy only because it was paused. That lasts until a check succeeds, and no
- * event reports if the checks fail instead. Behaviour: moby container/health.go, CloseMonitorChannel.
+ * True if Docker reports the container as unhealthy although too few checks have failed. Docker does that after a
+ * pause. The status stays until a check succeeds, and no event is sent if the checks keep failing. Behaviour: moby
+ * container/health.go, CloseMonitorChannel.
  */
 export const isHealthUnknown = ({ State: { Health }, Config }: ContainerInspect): boolean =>
   Health?.Status === 'unhealthy' &&

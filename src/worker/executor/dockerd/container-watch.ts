@@ -15,11 +15,12 @@ const pollIntervalMs = 60_000
 /** Up to this many consecutive polls of a container are skipped while dockerd cannot have dropped an event. */
 const maxSkippedPolls = 9
 /**
- * dockerd drops an event only while 1,024 others wait for this client, and it delivers those. So after fewer events than
- * this, none is lost. Behaviour: moby daemon/events/events.go, bufferSize.
+ * dockerd drops an event only if 1,024 others are queued for this client, and it still delivers the queued ones. So if
+ * fewer than this many events have arrived, none was dropped. Behaviour: moby daemon/events/events.go, bufferSize.
  */
 const losslessEvents = 512
 const engineRetryMs = 500
+/** The polling interval while the container is in a transitional state, whose end may cause no event. */
 const inBetweenMs = 1000
 
 interface WatchHost {
@@ -44,9 +45,9 @@ export class ContainerWatch {
   }
 
   /**
-   * True if the engine did not restart between running the container and reporting its exit. The exit was then not
-   * caused by dockerd's shutdown, which closes the API before it stops containers. Only an unbroken event stream proves
-   * this, because systemd queues a request for the next engine.
+   * True if the container was seen running and then exited, with no break in the event stream in between. That proves
+   * that a shutdown of dockerd did not cause the exit, because dockerd closes its API before it stops containers. A
+   * successful request would not prove it, because systemd holds requests until the next dockerd has started.
    */
   get sawEnd(): boolean {
     return this.#sawEnd

@@ -93,15 +93,20 @@ const removalRetryMs = 100
 const conflictRetryMs = 100
 const conflictAttempts = 50
 
-/** Controls the life cycle of one task's container on a Docker engine. */
+/**
+ * Controls the life cycle of one task's container on Docker or Podman. `Controller` documents the public methods. In
+ * comments, the predecessor is the task that this one replaces, and a sandbox is a container's network namespace.
+ */
 export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
+  /** Set if the task runs an HTTP proxy. */
   readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
   #mainPort: number | undefined
   #startedAtMs: number | undefined
+  /** How much earlier than the engine's first health check Skep's own check passed. See early-check.ts. */
   #passedEarlyMs = 0
   #task: AssignedTask
   /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
@@ -109,8 +114,8 @@ export class DockerController implements Controller {
   /** True once `start` has reported an unhealthy container that may still finish its start. */
   #awaitsRecovery = false
   /**
-   * The image's name, if an earlier `prepare` got only as far as the pull. The next one skips the pull, because the
-   * predecessor has stopped by then.
+   * The image's name, if an earlier `prepare` stopped after the pull because the predecessor still held the cluster
+   * volumes. The next `prepare` skips the pull, because the service is down by then.
    */
   #image: string | undefined
   /** The container's ID, from its creation by this controller until the first attempt to start or stop it. */
@@ -184,7 +189,7 @@ export class DockerController implements Controller {
 
     const config = buildContainerConfig(task, this.#dependencies, fileMounts, network)
     let Mounts = config.HostConfig?.Mounts ?? []
-    // A preflight must leave no new volume or directory behind.
+    // A preflight is a dry run of `prepare`, so it must not create volumes or directories.
     if (isPreflight) Mounts = Mounts.filter((mount) => !mayBeNew(mount))
     let body = withCreatedSources(
       { ...config, HostConfig: { ...config.HostConfig, Mounts } },
@@ -196,6 +201,10 @@ export class DockerController implements Controller {
     return { ...body, Image, Labels: { ...body.Labels, [ownerLabel]: owner.label } }
   }
 
+  /**
+   * For a task with the label `skep.api=discover`: replaces its mounts of the Docker socket with a socket that serves
+   * only the read-only discovery API. Refuses other mounts that could expose the full API.
+   */
   async #mountDiscoverySocket(
     config: ContainerCreateBody,
     signal: AbortSignal,
@@ -300,7 +309,8 @@ export class DockerController implements Controller {
     signal.throwIfAborted()
     this.#outcome = undefined
     let container = await this.#engineStep(signal, () => this.#inspect(signal))
-    // `docker system prune` removes a container that waits for its predecessor to stop.
+    // Create the container again if it has vanished. `docker system prune` can remove it while it waits for the
+    // predecessor to stop.
     if (container === undefined && this.#unstartedId !== undefined) await this.prepare(signal)
     container ??= await this.#engineStep(signal, () => this.#mustInspect(signal))
     this.#unstartedId = undefined
@@ -315,7 +325,8 @@ export class DockerController implements Controller {
       throw startError('the engine ran the container without its networks')
     }
     if (isUnhealthy(started) && this.#task.origin?.fromCompose) {
-      // It may get a proxy's connections from now on, although it never reaches `listening`.
+      // A Compose service keeps waiting for an unhealthy container to recover. An HTTP proxy may send it connections
+      // meanwhile, so finish its network setup here. `listening`, which normally does that, is not called yet.
       await this.#host.networks.afterStart?.(this.#task).catch((err: unknown) => {
         this.#host.env.log.warn({ task: this.#task.id, err }, 'cannot connect a container to the proxies')
       })
@@ -361,6 +372,9 @@ export class DockerController implements Controller {
     return this.#watch.until(signal, isStarted, id).finally(() => over.abort())
   }
 
+  /**
+   * Runs the container's health check before the engine does, and returns whether it has passed. See early-check.ts.
+   */
   async #passesEarly(
     container: ContainerInspect,
     signal: AbortSignal,
@@ -375,7 +389,8 @@ export class DockerController implements Controller {
     const check: EarlyCheck = {
       container,
       startInterval: requireContainerSpec(this.#task).Healthcheck?.StartInterval,
-      // While a database runs its init scripts, it listens only locally. That is enough for a check such as `pg_isready`.
+      // Trust the check only once other containers can connect. While a database runs its init scripts, it listens only
+      // locally, and a check such as `pg_isready` would already pass.
       mayBeReady: () => !isServer || hasServerSocket(this.#getSandboxPath(container)),
       exec: (Cmd, onOutput) =>
         execInContainer(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
@@ -425,8 +440,8 @@ export class DockerController implements Controller {
         isConfirmed = await untilSiteResponds(this.#host.env, site, signal, onFault)
       }
     } finally {
-      // A task whose ports cannot be checked serves anyway. But if the check has failed because the container has
-      // ended, the task must never serve, or it would displace its predecessor.
+      // A task whose ports cannot be checked gets traffic anyway. But if the check failed because the container has
+      // ended, this method must not resolve. The task would count as ready, and its predecessor would be stopped.
       const now = isConfirmed ? container : await this.#engineStep(signal, () => this.#inspect(signal))
       const isStillRunning = now?.State.Running === true && now.State.Pid === container.State.Pid
       // Block until the agent sees the task end, and aborts the signal.
@@ -467,7 +482,9 @@ export class DockerController implements Controller {
     return hasServerSocket(this.#getSandboxPath(await this.#mustInspect(signal)))
   }
 
-  /** Returns the path of the network namespace. Podman reports no `SandboxKey` if we created it. */
+  /**
+   * Returns the path of the network namespace. Podman reports no `SandboxKey` for a namespace that skepd has created.
+   */
   #getSandboxPath({ NetworkSettings }: ContainerInspect): string {
     return this.#host.networks.endpoints(this.#task.id)[0]?.sandbox ?? NetworkSettings.SandboxKey ?? ''
   }
@@ -513,7 +530,8 @@ export class DockerController implements Controller {
     const isStopped = (container: ContainerInspect) => hasEnded(container) && !isCreated(container)
     this.#outcome = undefined
     try {
-      // Only a break in the events can hide a restart of the engine. A new skepd has missed all earlier events.
+      // Check for an engine restart only after the event stream has broken. After a restart of skepd, `ranAtBreaks` is
+      // undefined, so the first pass always checks.
       let checkedBreaks = this.#watch.ranAtBreaks
       for (;;) {
         const container = await this.#watch.until(
@@ -530,8 +548,9 @@ export class DockerController implements Controller {
   }
 
   /**
-   * True if the container has exited only because of `docker restart`. Its task then goes on, because a replacement
-   * would start beside it. An inspection waits for a start in progress, which holds the container's lock.
+   * True if the container has exited only because of `docker restart`. Its task then continues, because a replacement
+   * would run at the same time as the restarted container. One inspection is enough, because the engine delays it until
+   * a start in progress has finished.
    */
   async #runsAgain({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#host.events.endedByItself(Id)) return false
@@ -563,7 +582,8 @@ export class DockerController implements Controller {
     if (error !== undefined) throw error
     if (await this.#engineStep(signal, () => wasInterrupted(this.#host, ended, this.#watch.sawEnd, signal)))
       throw new TaskError(interruptedText, { exitCode: 0, failure })
-    // In Docker's swarm, `docker stop` completes a task.
+    // In Docker's swarm, a container that exits with 0 after `docker stop` completes its task. For a Compose service
+    // that counts as a failure, or its restart policy would leave the service stopped.
     const mustEndByItself = this.#task.origin?.fromCompose === true && mayComplete(this.#task)
     if (mustEndByItself && (await this.#engineStep(signal, () => this.#wasStopped(ended, signal))))
       throw new TaskError('the container was stopped from outside the swarm', { exitCode: 0 })
@@ -579,8 +599,8 @@ export class DockerController implements Controller {
       if (actions.has('kill') || actions.has('stop')) return true
       if (actions.has('die')) return false
     }
-    // Without evidence, assume that a container with ports was stopped, so that a database never counts as done. A
-    // script in such an image then runs again.
+    // The engine does not know. Guess that a container with ports is a server and was stopped, so that a database never
+    // counts as completed. The price is that a one-off script in such an image runs again.
     const { spec, jobIteration } = this.#task
     return spec.RestartPolicy === undefined && jobIteration === undefined && !this.namesNoPort()
   }
@@ -589,7 +609,8 @@ export class DockerController implements Controller {
     const { env, networks, dataPath } = this.#host
     const task = this.#task
     const [endpoint] = networks.endpoints(task.id)
-    // Drain only a task that the managers are stopping. The proxies would keep sending requests to any other.
+    // Wait for open HTTP requests only if the managers are stopping the task. Otherwise the proxies would keep sending
+    // it new requests.
     const connections = endpoint && !isDesired(task) && proxyConnections(task, endpoint.sandbox)
     const stop = () => this.#ensureStopped(signal)
     const isServed = () => dataPath?.servesSite(task.serviceId) === true
@@ -631,7 +652,8 @@ export class DockerController implements Controller {
   async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
     let id = await this.#ensureStopped(signal)
     await this.#engineStep(signal, async () => {
-      // Without its container, the task cannot tell whether a later one still needs the volumes.
+      // The anonymous volumes that the task took over from an earlier one are mounted by name, so they need their own
+      // removal. Keep them if the container is already gone, because a later task may still need them.
       const inherited = id === undefined || keepsVolumes ? [] : (this.#task.assignment?.inherited ?? [])
       while (id !== undefined) {
         try {
@@ -660,7 +682,7 @@ export class DockerController implements Controller {
   #toStatus(container: ContainerInspect): ContainerStatus {
     const { Pid, ExitCode } = container.State
     const proxyVersion = this.#proxyVersion
-    // A container that has exited at once is first reported as running, but has no age.
+    // Omit the start time if the container has already exited. Its task is still reported as RUNNING first.
     const startedAtMs = container.State.Running || isCreated(container) ? this.#startedAtMs : undefined
     const volumes = isCreated(container) ? [] : anonymousVolumesAmong(container.Mounts ?? [])
     return {

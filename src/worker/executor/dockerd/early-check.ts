@@ -6,9 +6,12 @@ import { nanosPerMs } from '../../../model/text/duration.js'
 import { maxPassedEarlyMs } from '../../../model/services/monitor-period.js'
 import { planCheck } from './health-runner.js'
 
-/** The pause between two checks grows with the container's age, so it delays a start by at most `fractionOfAge`. */
+/**
+ * The pause between two checks is `firstMs` plus this fraction of the container's age. So the delay that polling adds
+ * stays small compared to the container's start time.
+ */
 const pause = { firstMs: 100, fractionOfAge: 0.1 }
-/** How often the sockets are polled per pause. That is much cheaper than running the health check. */
+/** How often `mayBeReady` is polled per pause. It only lists sockets, which is much cheaper than a health check. */
 const pollsPerPause = 5
 /** Docker's default pause between the checks of a start period. */
 const startIntervalMs = 5000
@@ -40,7 +43,7 @@ export interface EarlyCheck {
 
 /**
  * Runs a starting container's health check until it passes. The engine does not learn of these runs, so their failures
- * never count. They never overlap, because nothing can end one that hangs.
+ * never count. The runs never overlap, because the engine cannot kill a command that hangs.
  * @returns false if the check is left to the engine.
  * @throws the errors of `check`, and the signal's reason.
  */
@@ -102,7 +105,7 @@ function getProbeCommand({ Config: { Healthcheck, Shell } }: ContainerInspect): 
 
 /**
  * Whether the container has Traefik's labels. A Traefik that reads those labels waits for the engine's own health
- * check, so the predecessor must serve until then.
+ * check, so the old task must keep serving until then.
  */
 const isRoutedByEngine = ({ Config }: ContainerInspect) =>
   Object.keys(Config.Labels ?? {}).some((key) => key.startsWith('traefik.'))

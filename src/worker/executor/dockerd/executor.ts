@@ -36,7 +36,7 @@ export interface DockerExecutorOptions extends ImagesOptions {
   readonly labels: readonly string[]
   readonly genericResources: readonly GenericResource[]
   readonly dataRoot: string
-  /** Default: that of this machine. */
+  /** Tells when the host booted, and whether it is shutting down. Defaults to the real host. */
   readonly life?: HostLife
   /** This node's overlay networking, which connects containers across nodes. Absent if the node has none. */
   readonly dataPath?: DataPath
@@ -44,7 +44,7 @@ export interface DockerExecutorOptions extends ImagesOptions {
   readonly socketMounts?: SocketMounts | undefined
 }
 
-/** The stop timeout for containers of a former membership, whose own grace periods are no longer known. */
+/** The stop timeout for task containers left from a swarm that this node has left. Their grace periods are unknown. */
 const formerStopSeconds = 10
 
 /** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
@@ -55,15 +55,20 @@ export class DockerExecutor implements Executor {
   readonly #options: DockerExecutorOptions
   readonly #host: ControllerHost
   readonly #tmpfs: PrivateTmpfs
-  /** Remembered, because an engine that is down cannot be asked. */
+  /**
+   * Whether containers outlive the engine, as with Podman or live restore. Cached, because it is needed when the engine
+   * is down.
+   */
   #keepsContainers = true
+  /** True once the files, sockets and networks left from skepd's previous run have been cleaned up. */
   #swept = false
 
   constructor(env: Env, engine: DockerEngine, options: DockerExecutorOptions) {
     this.#options = options
     const api = new EngineApi(engine)
     this.meter = new KernelMeter(env, api)
-    // Like Docker, use the data root. Containers often mount `/dev/shm` or `/run`, and would see a tmpfs below them.
+    // Like Docker, keep secret files below the data root. Containers often mount `/dev/shm` or `/run`, and could read a
+    // tmpfs below those.
     this.#tmpfs = new PrivateTmpfs(join(options.dataRoot, 'task-files'))
     const attachers = new Map<DockerEngine['kind'], Attacher>()
     this.#pulls = new PullRecords(env, systemFiles, join(options.dataRoot, 'pulled-images.json'))
@@ -265,7 +270,8 @@ function plugins(info: EngineInfo): { Type: string; Name: string }[] {
 
 /**
  * Removes the containers with `label` that a power loss has damaged. Podman 4.3 does not flush a new container's layer,
- * and then fails every list that would include the container. Only that error names it.
+ * and then fails every list that would include the container. The container's ID is available only from that error
+ * message.
  * @throws {SwarmError} the engine's other errors.
  */
 async function removeDamagedContainers(env: Env, api: EngineApi, label: string): Promise<void> {

@@ -25,9 +25,12 @@ const refusalMs = 300_000
 
 type GatewayOwner = Pick<DataPath, 'gateway' | 'setGateway' | 'closeGateway'>
 
-/** The name under which the engine reserves the address of the gateway namespace. */
+/**
+ * Skep's gateway network namespace has an address of its own in the subnet. It is reserved in the engine as an
+ * auxiliary address with this name, so that no container gets it.
+ */
 const routerName = 'skep'
-/** Labels a gateway network that skepd made up, as opposed to one that it took over from the user. */
+/** Labels a gateway network with skepd's default settings, as opposed to settings copied from the user's bridge. */
 const defaultLabel = 'skep.network.default'
 const defaults: GatewaySettings = {
   Config: [],
@@ -125,10 +128,10 @@ export class GatewayNetwork {
     }
   }
 
-  /** Creates the network. Takes another subnet if skepd had chosen the known one, and it is no longer free. */
+  /** Creates the network. If skepd itself chose the subnet in `known`, and it is now taken, picks another. */
   async #open(known: GatewaySettings | undefined): Promise<void> {
     const settings = known ?? (await this.#allocateSettings())
-    // The data path comes first, because it saves the settings.
+    // Configure Skep's side first, because that step saves the settings to disk.
     await this.#dataPath.setGateway(settings)
     try {
       await this.#api.createNetwork(withSkepDriver(settings))
@@ -151,8 +154,8 @@ export class GatewayNetwork {
   }
 
   /**
-   * Gives the user's bridge back, once Skep's network is gone. Docker's swarm mode, or the next swarm of Skep, then
-   * finds the same settings.
+   * Recreates the user's original `docker_gwbridge` after Skep's network has been removed. Docker's swarm mode, or the
+   * next Skep swarm, then finds the same settings.
    * @param networks the engine's networks before Skep's were removed.
    */
   async restore(networks: readonly NetworkSummary[]): Promise<void> {
@@ -258,6 +261,7 @@ export function namespaceGateway(
   )
 }
 
+/** The flag of a listening socket in `/proc/net/unix` (`__SO_ACCEPTCON`). */
 const listening = 0x10000
 
 /**

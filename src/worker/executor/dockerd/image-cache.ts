@@ -17,6 +17,7 @@ export class ImageCache implements EngineDisk {
   directories: EngineDirectories | undefined
   readonly #api: EngineApi
   readonly #records: PullRecords
+  /** The latest image removal. Lookups wait for it, so that they do not find an image that is about to disappear. */
   #removal: Promise<unknown> = Promise.resolve()
   #last: { readonly image: string; readonly found: ImageInspect | undefined } | undefined
   #runningPulls = 0
@@ -35,7 +36,7 @@ export class ImageCache implements EngineDisk {
     return this.#pulls
   }
 
-  /** Whether the engine has the image. This counts as a use. */
+  /** Whether the engine has the image. If so, it becomes the most recently used image. */
   async hasImage(image: string, signal: AbortSignal): Promise<boolean> {
     return (await this.#find(image, signal)) !== undefined
   }
@@ -74,7 +75,7 @@ export class ImageCache implements EngineDisk {
     this.#runningPulls++
     try {
       const before = await this.#find(image, signal)
-      // The user may have the same image by its digest.
+      // Note which images exist before the pull. The user may already have the same image under another name or digest.
       const present = before === undefined ? await this.#api.listImages() : [before]
       await this.#api.pullImage(image, registryAuth, signal, progress)
       // A pull that has ended must be recorded, even if its task has gone meanwhile.
@@ -90,7 +91,8 @@ export class ImageCache implements EngineDisk {
 
       const movedUserTag = before !== undefined && !this.#records.get(fullId(before.Id))?.names.includes(name)
       if (movedUserTag) {
-        // The tag stays the user's, so record only the repository. The image is removable once the tag moves again.
+        // The pull has moved a tag that the user created. The tag still belongs to the user, so record only the
+        // repository. The image becomes removable once the tag moves on to a newer image.
         this.#records.use({ id, names: [`${getRepository(name)}@`] })
       } else {
         this.#record(after, name)
@@ -179,7 +181,7 @@ export class ImageCache implements EngineDisk {
     this.#pulls++
   }
 
-  /** Looks at the image again first, because a user may have tagged it since it was listed. */
+  /** Removes an image. It inspects the image again first, because a user may have tagged it since it was listed. */
   async #remove(id: string): Promise<void> {
     const image = await this.#api.findImage(id)
     const pulledNames = this.#records.get(id)?.names ?? []

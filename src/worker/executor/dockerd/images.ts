@@ -23,7 +23,7 @@ export interface ImagesOptions {
 
 type ImageApi = Pick<ImageCache, 'hasImage' | 'pullImage' | 'retag'>
 
-/** Each report of a pull's progress is a write to the swarm's log. */
+/** The interval between reports of a pull's progress. It is long, because each report is a Raft write. */
 const progressEveryMs = 5000
 
 /** Matches pull errors that other credentials might fix. */
@@ -46,8 +46,8 @@ export class Images {
   }
 
   /**
-   * Gets a task's image from its registry. If that fails, a pinned image comes from the container of another task, or
-   * from another node.
+   * Gets a task's image from its registry. If that fails and the image is pinned to a digest, it looks for the image
+   * under another local task's container, and then asks for a copy from another node.
    * @returns the name under which the engine has the image.
    * @throws {TaskError} with the reason why the image is unavailable.
    */
@@ -140,8 +140,9 @@ export class Images {
   }
 
   /**
-   * The node's cache and logins may lead to the private images of other stacks. So a deployer's task gets only what its
-   * own login can pull, or an image whose digest it knows.
+   * Pulls for a deployer, a user who may deploy only certain stacks. The node's cached images and registry logins could
+   * expose the private images of other stacks. So the task gets only an image that its own login can pull, or whose
+   * digest it names.
    */
   async #fetchConfined(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
     if (image.includes('@') && (await this.#api.hasImage(image, signal))) return

@@ -1,3 +1,5 @@
+// Finds out whether a container exited only because its engine or its host stopped. Such an exit must not complete the
+// task, even with exit code 0.
 import { uptime } from 'node:os'
 import { isSystemService } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
@@ -20,7 +22,8 @@ export interface HostLife {
 
 export const systemHostLife = (env: Env): HostLife => ({
   bootedAtMs() {
-    // A host can be a system container, which reboots without its kernel. So this uses the start of its first process.
+    // Use the start time of process 1 instead of the kernel's uptime. The host may be a system container, such as LXC,
+    // which reboots while the kernel keeps running.
     const stat = systemFiles.read('/proc/1/stat') ?? ''
     const startTicks = Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? 0)
     return env.nowMs() - (uptime() - startTicks / ticksPerSecond) * 1000
@@ -43,7 +46,7 @@ export async function wasInterrupted(
   sawEnd: boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
-  // systemd can stop a container's scope while the engine still serves.
+  // During a shutdown, systemd can stop a container while the engine still responds.
   if (await life.isStopping()) return true
   if (sawEnd) return false
   const outlivesEngine = api.engine.kind === 'podman' || (await api.info()).LiveRestoreEnabled === true

@@ -1,3 +1,5 @@
+// Waits until a container's server listens, by polling the sockets in its network namespace. A dialled port is one to
+// which an HTTP proxy or the routing mesh sends connections. port-check.ts decides what counts as ready.
 import { existsSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
@@ -25,7 +27,10 @@ import {
  */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** After `listenTimeoutMs`, polling keeps slowing down. Clients may be waiting if a dialled port is still closed. */
+/**
+ * After `listenTimeoutMs`, polling keeps slowing down. The limit is lower with dialled ports, because clients may be
+ * waiting.
+ */
 const maxLatePauseMs = { dialled: 5000, other: 3600_000 }
 
 export interface WatchedContainer {
@@ -38,8 +43,9 @@ export interface WatchedContainer {
 
 /**
  * Waits until a container is ready for connections (see `checkPorts`). If a server listens on only one address of its
- * container, such as that of its host name, the dialled address is redirected there. For ports that open later, this
- * goes on until `signal` aborts.
+ * container, such as that of its host name, an nftables rule redirects the dialled address there. After the promise
+ * resolves, polling continues until all dialled ports are open or `signal` aborts, so that late ports get their
+ * redirects too.
  * @param onFault gets the result of each check.
  * @returns the open ports, such as `tcp/80`. Undefined if the namespace is gone, or its sockets cannot be listed.
  */
@@ -83,6 +89,7 @@ async function watchPorts(
   let installed: readonly Redirect[] = []
   while (existsSync(sandbox)) {
     const ageMs = env.monotonicMs() - startMs
+    // Relax the conditions shortly before the agent's timeout, so that at least one relaxed check comes first.
     const isLate = ageMs >= listenTimeoutMs - 2 * maxPauseMs
     const sockets = listListeningSockets(sandbox, isLate || !ports.every(isTcp))
     const check = checkPorts(ports, sockets, { isHealthy, isLate })

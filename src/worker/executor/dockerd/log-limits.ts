@@ -20,7 +20,7 @@ const probeTimeoutMs = 5 * 60_000
 const unlimitedDrivers = ['json-file', 'k8s-file']
 
 /**
- * Adds a size limit to a container's log settings, unless they or the engine's have one.
+ * Adds a size limit to a container's log settings, unless those settings or the engine's defaults already have one.
  * @param rotates false for Podman, which keeps only one file.
  */
 export function withLogLimit(
@@ -43,7 +43,11 @@ export function withLogLimit(
   return { Type, Config: { ...own?.Config, ...limit } }
 }
 
-/** Limits the logs of tasks. The engine's API shows its default log options only on a container, so it creates one. */
+/**
+ * Gives task containers a log size limit, so that their logs cannot fill the disk. A limit that the user has configured
+ * in the engine takes precedence. The API shows the engine's default log options only on a container, so this class
+ * briefly creates one, called the probe.
+ */
 export class LogLimits {
   readonly #env: Env
   readonly #api: EngineApi
@@ -79,7 +83,7 @@ export class LogLimits {
     return LogConfig === undefined ? body : { ...body, HostConfig: { ...body.HostConfig, LogConfig } }
   }
 
-  /** Removes the container that shows the defaults. It remains if skepd ends during a probe. */
+  /** Removes the probe container, which is left behind if skepd exits during a probe. */
   async removeProbe(): Promise<void> {
     await tolerating([404], this.#api.removeContainer(this.#probeName))
   }

@@ -1,3 +1,5 @@
+// Requests and parses the stream of `GET /containers/{id}/logs`. Without a TTY, the stream has one frame per message.
+// With a TTY, it is plain text. Each message starts with a head: a timestamp, and optionally log attributes.
 import { splitPair } from '../../../model/text/key-value.js'
 import { readFrames } from '../../../client/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
@@ -49,6 +51,7 @@ async function* framedMessages(
   for await (const frames of readFrames(body)) {
     const messages: LogMessage[] = []
     for (const { stream, data } of frames) {
+      // Stream 3 carries an error of the engine itself.
       if (stream === 3) {
         if (messages.length > 0) yield messages
         throw new SwarmError('Unknown', data.toString('utf8').trim())
@@ -65,7 +68,10 @@ const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
 }
-/** How much longer than `partBytes` a part can be. Docker replaces each byte of a split character with three bytes. */
+/**
+ * The numbers of bytes by which a part can exceed `partBytes`. If the split falls inside a UTF-8 character, Docker
+ * replaces each of its bytes with U+FFFD, which takes three bytes.
+ */
 const growths = [0, 2, 4, 6, 8, 10, 12]
 const newline = 10
 const space = 32
@@ -115,6 +121,7 @@ interface MessageHead extends Pick<LogMessage, 'timestampNs' | 'attrs'> {
   readonly bytes: number
 }
 
+/** The length of a timestamp up to its whole seconds, such as `2006-01-02T15:04:05`. */
 const secondChars = 19
 const noAttrs: LogMessage['attrs'] = {}
 

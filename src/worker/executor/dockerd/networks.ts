@@ -1,3 +1,8 @@
+// Connects the containers of tasks to swarm networks, by creating matching networks on the engine. Terms:
+// - Backing network: the engine network that stands for a swarm network on this node.
+// - Data path: Skep's overlay networking between nodes, which the engine uses as a network plugin.
+// - Fallback bridge: a backing network that connects only local containers, used while the data path does not work.
+// - Private network: a backing network for a single task (see `listNeededNetworks`).
 import { compareVersions } from '../../../model/api-version.js'
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
 import type { ContainerInspect, NetworkSummary } from '../../../client/responses.js'
@@ -38,7 +43,7 @@ import { SharedCall } from './shared-call.js'
 /** From this API version on, a container can be created with several networks. */
 const severalEndpointsApi = '1.44'
 
-/** The API version of Docker 28. See `privateIpam`. */
+/** The API version of Docker 28, from which several networks can have the same subnet. See `privateIpam`. */
 const sharedSubnetsSince = '1.48'
 
 type Network = AssignedNetwork['network']
@@ -47,7 +52,9 @@ type Network = AssignedNetwork['network']
 type NetworkUsers = Map<string, readonly string[]>
 
 interface NeededNetwork extends AssignedNetwork {
-  /** Set if no other task may share the engine network on the data path. It is then the name of that network. */
+  /**
+   * The name of the task's private network. Set only if the task must not share its backing network with other tasks.
+   */
   readonly privateName?: string
   /** See `unlistedNetwork`. */
   readonly isUnlisted?: boolean
@@ -99,6 +106,7 @@ export class EngineNetworks implements Attacher {
    */
   readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly UsedSubnet[]
+  /** Why this engine cannot use the data path. Undefined if it can. */
   #problem: string | undefined
   /** The tasks that were set up while `#problem` kept them off the data path, by ID. */
   readonly #onFallback = new Map<string, AssignedTask>()
@@ -471,7 +479,8 @@ export class EngineNetworks implements Attacher {
       IPAM?.Config?.some(({ IPRange }) => IPRange === ipam?.IPRange)
     const owner = ipam === undefined ? undefined : listed.find(hasSameRange)
     if (owner !== undefined) {
-      // A task that has ended keeps its network while it is in the history, but the managers have reused its address.
+      // The private network of an ended task stays as long as the task history keeps that task, but the managers have
+      // already reused its address.
       await this.#remove(owner)
       throw new TaskError("the network of an earlier task still has this task's address", {
         temporary: true,
@@ -549,7 +558,7 @@ export class EngineNetworks implements Attacher {
         .filter(({ Driver }) => Driver === dataPathDriver.name)
         .map((network) => [getSwarmNetworkId(network), network.Name]),
     )
-    // The engine cannot tell its plugin about a network that a prune removes while skepd is away.
+    // The engine cannot tell its plugin about a network that a prune removes while skepd is down.
     for (const { id } of this.#dataPath?.networks() ?? [])
       if (!onDataPath.has(id)) await this.#dataPath?.closeNetwork(id)
     for (const network of candidates) {
@@ -620,8 +629,8 @@ function findBackingNetwork(
 
 /**
  * Returns the task's networks that skepd must create on the engine. Docker resolves the name, short ID and host name of
- * a container for all others in its network, and no setting turns that off. All stacks share the proxy network, so each
- * task joins it through an engine network of its own.
+ * a container for all others in its network, and no setting turns that off. All stacks share the network of the HTTP
+ * proxies, and must not see each other's names. So each task joins that network through an engine network of its own.
  */
 function listNeededNetworks(task: AssignedTask): readonly NeededNetwork[] {
   const overlays = listOverlayNetworks(task).map((attachment) => {

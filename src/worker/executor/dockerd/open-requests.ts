@@ -1,3 +1,5 @@
+// Lets a site's open HTTP requests finish before its container is stopped. A site is a service with the label
+// `skep.http`, to which Skep's HTTP proxies route requests. A stream is a long-lived connection, such as a WebSocket.
 import { sleep, type Env } from '../../../env/env.js'
 import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../model/networks/ip.js'
 import { proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
@@ -18,7 +20,7 @@ const closeStreamsMs = 300
 /** The connections from the proxies to a task. */
 export interface ProxyConnections {
   list(): readonly TcpConnection[]
-  /** Returns those that carry a WebSocket or an event stream. */
+  /** Returns the connections among `open` that carry a WebSocket or an event stream. */
   streamsAmong(open: readonly TcpConnection[]): Promise<ReadonlySet<TcpConnection>>
   reset(open: Iterable<TcpConnection>): void
 }
@@ -36,7 +38,7 @@ export interface SiteStop {
  * Stops a site's task once the proxies have closed their connections, or after its stop grace period. Many servers drop
  * their open requests at the stop signal. The proxies soon close idle connections.
  *
- * If no other task serves the site, visitors are waiting for this one's replacement. In that case streams do not delay
+ * If no other task serves the site, visitors are waiting for this task's replacement. In that case streams do not delay
  * the stop. They are reset after the signal, because some servers do not exit while a stream is open.
  */
 export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortSignal): Promise<void> {
@@ -62,7 +64,7 @@ export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortS
 }
 
 /**
- * Returns undefined unless the task belongs to a site.
+ * Returns access to the proxies' connections to a task. Undefined unless the task belongs to a site.
  * @param sandbox the path of the container's network namespace.
  */
 export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConnections | undefined {

@@ -1,4 +1,5 @@
-// Compares the sockets of a container with the ports that Skep sends connections to. Pure.
+// Decides whether a container is ready for traffic. It compares the container's listening sockets with its dialled
+// ports: the ports to which an HTTP proxy or the routing mesh connects. This file does no I/O.
 import type { PortFault } from '../../../model/objects.js'
 import { proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
@@ -13,7 +14,10 @@ export interface DialledPort {
   readonly port: string
   /** The IPv4 address that is dialled. Undefined if Skep does not choose it. */
   readonly address?: string | undefined
-  /** True for the port of a route, and the predecessor's main port. A container may leave other ports closed. */
+  /**
+   * True if the container is not ready without this port. That applies to the target port of an HTTP route, and to the
+   * main port of the task that this one replaces.
+   */
   readonly isRequired?: boolean
 }
 
@@ -29,7 +33,10 @@ export interface PortCheck {
   /** False while a dialled port is closed. */
   readonly isComplete: boolean
   readonly redirects: readonly Redirect[]
-  /** Absent if the container is ready, will count as ready once `isLate` is set, or may not be a server at all. */
+  /**
+   * Why the container is not ready, for the user. Absent if it is ready, will count as ready once `isLate` is set, or
+   * may not be a server at all.
+   */
   readonly fault?: PortFault
 }
 
@@ -40,7 +47,10 @@ const maxNamedSockets = 3
 export const isTcp = ({ port }: { readonly port: string }): boolean => port.startsWith('tcp/')
 export const parsePortNumber = (port: string): number => Number(port.split('/')[1])
 
-/** @param endpoints the interfaces of the task's container. */
+/**
+ * Lists the target ports of the task's HTTP routes and published ports.
+ * @param endpoints the interfaces of the task's container.
+ */
 export function listDialledPorts(
   task: AssignedTask,
   endpoints: readonly LocalEndpoint[],
@@ -62,9 +72,9 @@ export function listDialledPorts(
 }
 
 /**
- * Returns the ports to check, with the predecessor's main port marked as required. Clients still use that one, so
- * another open port, such as one for metrics, is not enough.
- * @param mainPort the `mainPort` of the predecessor.
+ * Returns the ports to check, with `mainPort` marked as required. Clients still use that port, so another open port,
+ * such as one for metrics, is not enough.
+ * @param mainPort the first dialled TCP port that was open in the task that this one replaces.
  */
 export function listAwaitedPorts(
   dialled: readonly DialledPort[],

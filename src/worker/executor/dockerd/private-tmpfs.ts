@@ -11,8 +11,9 @@ const run = promisify(execFile)
 const tmpfsMagic = 0x01021994
 
 /**
- * A directory in memory that only this user can enter, on a tmpfs of its own. The mount outlives skepd, because the
- * engine needs the sources of a running container's mounts, for example for `docker cp`.
+ * The directory for the secret and config files of tasks. It is on a tmpfs of its own, so the files are not written to
+ * disk, and only skepd's user can enter it. The mount outlives skepd, because the engine needs the sources of a running
+ * container's mounts, for example for `docker cp`.
  */
 export class PrivateTmpfs {
   /** The directory. It is usable after `mount`. */

@@ -14,8 +14,9 @@ const fileShape = new Shape(Type.Array(RecordSchema))
 export type PullRecord = Static<typeof RecordSchema>
 
 /**
- * The images that Skep has pulled, least recently used first, in a file. The order needs no clock. Losing the file is
- * safe, because Skep then treats the images as a user's.
+ * Remembers in a file which images Skep has pulled, because the disk cleaner may remove only those. The list is ordered
+ * from least to most recently used, so it needs no timestamps. Losing the file is safe, because Skep then treats the
+ * images as the user's, and keeps them.
  */
 export class PullRecords {
   readonly #env: Env

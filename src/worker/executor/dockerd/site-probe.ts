@@ -1,4 +1,6 @@
-// A site without a health check is ready once it answers. Many listen at once, and answer with 503 while they migrate.
+// Waits until a new task of a site responds to HTTP requests. A site is a service with the label `skep.http`, to which
+// Skep's HTTP proxies route requests. This replaces a missing health check. An open port is not enough, because many
+// applications listen at once, and respond with 503 while they migrate their database.
 import { existsSync } from 'node:fs'
 import { get } from 'node:http'
 import { connect } from 'node:tls'
@@ -16,7 +18,10 @@ import type { AssignedTask } from '../interface.js'
 
 const pollBackoff = { firstMs: 50, maxMs: 1000 }
 const responseTimeoutMs = 10_000
-/** A server that keeps breaking the exchange may speak another protocol. The leader's check of the site names that. */
+/**
+ * Give up after this many consecutive requests fail with an error. The server may speak another protocol, which the
+ * leader's own check of the site reports.
+ */
 const maxBrokenExchanges = 15
 
 interface Site {
@@ -26,8 +31,8 @@ interface Site {
 }
 
 /**
- * Waits until each route of a task has given an answer that does not mean "unavailable".
- * @returns false if a route could not be asked, because it speaks another protocol or the container is gone.
+ * Waits until each route of a task has returned an HTTP status that does not mean "unavailable".
+ * @returns false if a route could not be probed, because it speaks another protocol or the container is gone.
  * @throws the signal's reason.
  */
 export async function untilSiteResponds(
@@ -74,7 +79,7 @@ async function untilRouteResponds(
 
 /**
  * Requests a route's root as the proxy would.
- * @returns undefined if the server has closed its port, or has not answered when the signal aborts.
+ * @returns undefined if the server has closed its port, or has not responded when the signal aborts.
  * @throws if the exchange fails in any other way.
  */
 async function requestStatus(

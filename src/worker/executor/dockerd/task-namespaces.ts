@@ -27,7 +27,10 @@ import { EngineNetworks } from './networks.js'
 const rootlessProblem =
   'Podman runs without root, so its containers cannot join networks between nodes: use its socket /run/podman/podman.sock'
 
-/** Creates a network namespace for each task with overlay networks or published ports. Its container runs in it. */
+/**
+ * Connects Podman containers to swarm networks. Podman does not support Docker's network plugins. So skepd prepares a
+ * network namespace for each task with overlay networks or published ports, and the container runs in that namespace.
+ */
 export class TaskNamespaces implements Attacher {
   readonly #env: Env
   readonly #api: EngineApi
@@ -58,10 +61,12 @@ export class TaskNamespaces implements Attacher {
       throw new TaskError(
         `on Podman, a task with an overlay network or a published port cannot join network ${local.network.spec.Name}: run the service on a node with Docker`,
       )
-    // The predecessor may have the host ports until `join`. A standalone container gets no such call.
+    // A service's task binds its host ports only in `join`, because the task that it replaces may hold them until then.
+    // `join` is not called for a standalone container, so bind its ports now.
     const ports = task.serviceId === undefined ? listHostPorts(task).map(desiredPort) : []
     await this.#build(task, ports, signal)
-    // No interface has the task's address in the ingress network.
+    // Choose the address for the container's own names in `/etc/hosts`. The task's address in the ingress network would
+    // not work, because no interface has it.
     const [address] = (
       listOverlayNetworks(task)[0]?.addresses ??
       this.endpoints(task.id)[0]?.addresses ??
@@ -91,7 +96,7 @@ export class TaskNamespaces implements Attacher {
   /**
    * Makes the container's short ID (its default hostname) resolvable through this node's DNS. `/etc/hosts` won't do,
    * because its entries are set before the ID exists, and the managers' DNS data may arrive after the container starts.
-   * A task that has a name in none of its networks links to its address.
+   * The ID becomes an alias of the task's DNS name, or of its address if the task has no DNS name.
    */
   async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
     const [endpoint] = this.endpoints(task.id)

@@ -9,6 +9,7 @@ import type { Counters, MeasuredTask, Meter, Reading } from '../meter.js'
 import { SimController } from './controller.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
+/** The resources that `SimMeter` assumes for a task without reservations or limits. */
 const defaults = { NanoCPUs: 2e7, MemoryBytes: 32 * 2 ** 20 }
 const disk = { freeBytes: 80 * 2 ** 30, totalBytes: 100 * 2 ** 30, freeInodes: 0, totalInodes: 0 }
 

@@ -1,3 +1,5 @@
+// A task with the label `skep.api=discover` may use only the read-only discovery API. This file finds mounts through
+// which such a task could bypass that limit.
 import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { controlDirectories, hasDotDot } from '../../../model/services/discovery.js'

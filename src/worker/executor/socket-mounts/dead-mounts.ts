@@ -37,5 +37,6 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
 async function hasDeadMount(pid: number): Promise<boolean> {
   // The container may have exited.
   const mounts = await readFile(`/proc/${pid}/mountinfo`, 'utf8').catch(ignoring('ENOENT'))
+  // The kernel appends `//deleted` to the source of a bind mount whose file has been replaced or deleted.
   return mounts?.includes(`${relaySocket}//deleted `) === true
 }

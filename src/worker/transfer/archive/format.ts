@@ -1,13 +1,10 @@
+// The format in which a volume's files travel to another node. An archive is a sequence of records, each a four-byte
+// length followed by JSON. Entries come depth first, starting with the root. Unlike tar, an archive contains names but
+// no paths, so a hostile sender cannot refer to anything outside the root.
 import { readSync, writeSync } from 'node:fs'
 import { Type, type Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/validation/shape.js'
-
-/**
- * The format of volume archives. An archive is a sequence of records, each a four-byte length followed by JSON. Entries
- * come depth first, starting with the root. An archive contains names but no paths, so it cannot refer to anything
- * outside its root.
- */
 
 /** Maximum size of a record, and of the file content that follows a `data` record. */
 export const blockBytes = 1024 * 1024

@@ -1,3 +1,4 @@
+// Constants and disk limits that skepd shares with its helper process for volume copies (archive-main.ts).
 import { statfsSync } from 'node:fs'
 
 export interface DiskUse {

@@ -1,3 +1,5 @@
+// The sending side of a volume move: turns a directory tree into an archive (see format.ts). It runs in a helper
+// process (archive-main.ts), so it can use blocking calls.
 import { createCipheriv, createHash } from 'node:crypto'
 import { closeSync, readlinkSync, readSync } from 'node:fs'
 import { errorText } from '../../../model/errors.js'
@@ -20,6 +22,7 @@ export function pack(root: string, fd: number): void {
   }
 }
 
+/** Hashes the inode, change time and size of all files. A different hash means that the tree has changed. */
 function changeTimes(root: string): string {
   const hash = createHash('sha256')
   for (const { stats } of walk(root)) hash.update(`${stats.ino} ${stats.ctimeNs} ${stats.size}\n`)

@@ -1,3 +1,5 @@
+// skepd's side of the helper process `skep-archive` (archive-main.ts), which packs, unpacks and measures the files of
+// volumes. A separate process can use blocking system calls without stalling skepd.
 import { spawn } from 'node:child_process'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
@@ -43,8 +45,8 @@ export async function unpackDirectory(archive: Readable, path: string, signal: A
 }
 
 /**
- * Sets `nosymfollow` on these mounts of a process, so that the kernel follows no symbolic links there. @throws
- * {SwarmError} if it cannot.
+ * Sets `nosymfollow` on these mounts of a process, so that the kernel follows no symbolic links there.
+ * @throws {SwarmError} if it cannot.
  */
 export async function stopFollowingLinks(
   pid: number,

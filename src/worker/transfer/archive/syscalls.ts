@@ -1,7 +1,7 @@
+// Linux file system calls that Node.js does not expose, for copying volumes exactly (64-bit only). None of them follows
+// symbolic links. An error number after a signature is returned as a negative result instead of being thrown.
 import { constants } from 'node:os'
 import { cFunction } from '../../../env/libc.js'
-
-/** Linux file system calls that Node.js does not expose (64-bit only). None of them follows symbolic links. */
 
 const { ENOTSUP, ENXIO } = constants.errno
 export const AT_FDCWD = -100

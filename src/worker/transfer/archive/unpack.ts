@@ -1,3 +1,5 @@
+// The receiving side of a volume move: turns an archive (see format.ts) into a directory tree. It runs in a helper
+// process (archive-main.ts), so it can use blocking calls.
 import {
   chmodSync,
   closeSync,

@@ -1,3 +1,4 @@
+// Reads the files of a volume as root, while a hostile container may be changing them.
 import { closeSync, constants, fstatSync, lstatSync, openSync, readdirSync, type BigIntStats } from 'node:fs'
 import { tryOr } from '../../../env/expected-errors.js'
 import type { DiskUse } from './limits.js'
@@ -9,7 +10,10 @@ const { O_DIRECTORY, O_NOFOLLOW, O_RDONLY } = constants
 export const changedText = 'files changed during the copy: stop the program that writes to the volume'
 
 export interface Visit {
-  /** Valid until the next visit. A link can replace its last part, so use it only with calls that follow no links. */
+  /**
+   * A path through `/proc/self/fd`, valid until the next visit. A container can replace the file with a symbolic link,
+   * so use the path only with calls that follow no links.
+   */
   readonly path: string
   readonly name: string
   readonly depth: number

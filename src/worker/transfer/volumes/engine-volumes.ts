@@ -13,6 +13,7 @@ import {
 } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 
+/** A container, with the volumes and host paths that it mounts. */
 export interface VolumeUser {
   readonly name: string
   /** Undefined for a standalone container. */
@@ -25,11 +26,14 @@ export interface VolumeUser {
   readonly writable: readonly string[]
 }
 
-/** Marks the containers that run restic. They only read a service's data, so they do not count as its users. */
+/**
+ * Marks the helper containers that run restic for backups. They do not count as users of the volumes that they mount.
+ */
 export const helperLabel = 'com.docker.skep.backup'
 
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'removing', 'dead'])
 
+/** Returns `path` if it exists, or else its closest ancestor that does. */
 export const nearestExisting = (path: string): string =>
   existsSync(path) ? path : nearestExisting(dirname(path))
 
@@ -104,7 +108,8 @@ export class EngineVolumes {
   }
 
   /**
-   * Deletes the containers of ended tasks that mount a volume. They stay for their logs, and the engine counts them as users.
+   * Deletes the containers of ended tasks that mount a volume. Such containers are kept for their logs, but the engine
+   * refuses to remove a volume while they exist.
    * @param keepsOthers spares their anonymous volumes.
    */
   async removeEndedTasks(volume: string, keepsOthers: boolean): Promise<void> {
@@ -121,7 +126,7 @@ export class EngineVolumes {
   }
 
   /**
-   * Returns the owner that the engine gives the directories of bind mounts. Undefined if either it or skepd runs
+   * Returns the owner that the engine gives the directories of bind mounts. Undefined if the engine or skepd runs
    * without root, or if skepd does not see the engine's files, as in a container.
    */
   async ownerOfNewDirectories(): Promise<HostIds | undefined> {

@@ -1,3 +1,5 @@
+// skepd copies and replaces host directories as root, for volume moves and restores. A container that can write to a
+// parent directory could plant a symbolic link there, and so redirect skepd to any path. This file detects that risk.
 import { realpath } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { findFileSystemType, readMountInfo } from '../../../env/mount-table.js'
@@ -15,7 +17,7 @@ export interface ResolvedPath {
 
 /**
  * Resolves a host path, which need not exist. It follows only the links that no container can have made.
- * @throws {SwarmError} FailedPrecondition at any other link, and as `followPath`.
+ * @throws {SwarmError} FailedPrecondition if a container can change one of the links, or if `followPath` fails.
  */
 export async function resolveHostPath(
   source: string,

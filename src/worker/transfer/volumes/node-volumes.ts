@@ -1,3 +1,7 @@
+// The node's side of `skep volume move`. The leader drives a move with RPCs: `checkSource` and `checkTarget`, then
+// `send` piped into `receive`, then `install` and `cleanUp`. The target unpacks into a temporary staging volume, and
+// only a verified copy gets the real name. Files that were there before are set aside in another volume. The leader
+// repeats a step after a crash, so every step is idempotent. A name that starts with `/` is a bind mount's path.
 import type { Readable } from 'node:stream'
 import type { EngineVolume } from '../../../client/responses.js'
 import type { ContainerCache } from '../../engine/container-cache.js'
@@ -23,6 +27,7 @@ const freeSpaceCheckMs = 250
 /** How often and how long to poll until the agent has deleted the containers of removed tasks. */
 const release = { checkMs: 250, maxWaitMs: 30_000 }
 
+/** Identifies one volume of one move. */
 type Copy = ArgsOf<'send'>
 
 /** Returns the name of a move's staging volume, or the path of its staging directory if a bind mount is moved. */
@@ -74,7 +79,8 @@ export class NodeVolumes {
   }
 
   /**
-   * Lets a restore fill a staging volume, in place of `receive`.
+   * Fills a staging volume from a backup. A restore uses this in place of `receive`, and shares the other steps of a
+   * move.
    * @param restore gets the name of the staging volume, and returns the path of the verified files in it.
    */
   fill(copy: Copy, signal: AbortSignal, restore: (staging: string, signal: AbortSignal) => Promise<string>) {
@@ -86,7 +92,7 @@ export class NodeVolumes {
       )
       const settled = Promise.allSettled([restoring])
       try {
-        // Watch the free space during the restore, because the sizes that a snapshot states may be forged.
+        // Watch the free space during the restore, because a hostile node could have forged the sizes in the backup.
         while ((await inTime(this.#env, freeSpaceCheckMs, settled)) === undefined) {
           const { bytes, inodes } = this.#files.freeSpace(Mountpoint)
           if (bytes === 0 || inodes === 0)
@@ -217,7 +223,10 @@ export class NodeVolumes {
     return null
   }
 
-  /** Returns the volume to its state before `#install`, from any point at which that or this method was interrupted. */
+  /**
+   * Returns the volume to its state before `#install`. It works even if `#install`, or an earlier undo, was
+   * interrupted.
+   */
   async #undoInstall(copy: Copy): Promise<void> {
     const { name } = copy
     const staging = await this.#findPlain(stagingName(copy))

@@ -1,3 +1,6 @@
+// The file operations of a volume move or restore. The copy is first written into a temporary staging volume and
+// verified there. A rename then installs it. Marker directories in the staging volume record the progress, so that each
+// step can be repeated after a crash.
 import { existsSync, lstatSync } from 'node:fs'
 import { chmod, mkdir, opendir, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -23,8 +26,9 @@ export interface VolumeFiles {
   /** Reverses `install`. `path` then does not exist. */
   uninstall(staging: string, path: string): Promise<void>
   /**
-   * Makes the state `incomplete`. Call it before the volume gets its former files back. The engine deletes a staging
-   * volume file by file, and if it stopped after the copy, those files would be mistaken for an installed copy.
+   * Makes the state `incomplete`. Call it before the volume gets its former files back. A staging volume with the
+   * `verified` marker but no copy means "installed". An interrupted removal of the staging volume could leave that
+   * state, and the former files would then be mistaken for the copy.
    */
   invalidate(staging: string): Promise<void>
   /** Atomically moves a volume's data directory to the empty volume `to`. `path` then does not exist. */
@@ -71,7 +75,7 @@ export const hostFiles: VolumeFiles = {
     await hostFiles.invalidate(staging)
     await rm(join(staging, copyName), { recursive: true, force: true })
     const restored = join(staging, await restore())
-    // A hostile node could have saved a link, which would lead a task to the host's files.
+    // Refuse a symbolic link. A hostile node could have put one into the backup, to lead a task to the host's files.
     const file = lstatSync(restored, { throwIfNoEntry: false })
     const isAllowed = file !== undefined && (file.isDirectory() || (mayBeFile && file.isFile()))
     if (!isAllowed) throw wrongState('the backup has no directory there: restore a single file to a path')

@@ -14,7 +14,10 @@ export const stagingPath = (path: string, id: string): string => `${path}.skep-r
 const isStaging = (path: string) => /\.skep-restore-\w+$/.test(path)
 const asVolume = (path: string): EngineVolume => ({ Name: path, Driver: 'local', Mountpoint: path })
 
-/** Treats a name that starts with `/` as a volume at that host path. So moves and restores install both in the same steps. */
+/**
+ * Extends `EngineVolumes` to the host paths of bind mounts: a name that starts with `/` is treated as a volume at that
+ * path. Moves and restores can then handle volumes and bind mounts with the same code.
+ */
 export class VolumesAndPaths extends EngineVolumes {
   /**
    * Finds the directory that a move reads. It may be a mount point, or lie behind the host's own links.
@@ -45,7 +48,9 @@ export class VolumesAndPaths extends EngineVolumes {
     )
   }
 
-  /** Lists the former files of a path, which moves and restores have left beside it. */
+  /**
+   * Lists the old copies of a path that moves and restores have set aside, such as `/srv/db-before-ID` for `/srv/db`.
+   */
   async setAsideFrom(path: string): Promise<readonly EngineVolume[]> {
     const entries = await readdir(dirname(path), { withFileTypes: true }).catch(
       (error: NodeJS.ErrnoException) => {
@@ -73,7 +78,7 @@ export class VolumesAndPaths extends EngineVolumes {
     return name.startsWith('/') ? nearestExisting(await this.#resolveSafely(name)) : super.getDirectory(name)
   }
 
-  /** Deletes files only in a staging directory. */
+  /** Removes a volume or a path. A path must be an empty directory, unless it is a staging directory. */
   override async remove(name: string): Promise<void> {
     if (!name.startsWith('/')) return super.remove(name)
     if ((await this.find(name)) === undefined) return

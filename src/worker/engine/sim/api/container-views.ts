@@ -1,3 +1,4 @@
+// Renders simulated containers in the JSON formats of Docker's API.
 import { formatTime } from '../../../../model/text/time.js'
 import { defaultRetries, type ContainerCreateBody } from '../../types.js'
 import type { SimulatedPort, SimContainer } from '../container.js'
@@ -5,8 +6,7 @@ import type { SimWorld } from '../world.js'
 import { describeEndpoints } from './endpoint-views.js'
 import { formatHumanDuration } from '../../../../model/text/duration.js'
 
-/** Renders simulated containers in the JSON formats of Docker's API. */
-
+/** Returns the text in the STATUS column of `docker ps`, such as `Up 5 minutes (healthy)`. */
 export function containerStatus(container: SimContainer, nowMs: number): string {
   switch (container.state) {
     case 'created':

@@ -1,3 +1,4 @@
+// The `/containers` routes of the simulated engine, which imitates Docker's API without running real containers.
 import { badRequest, SwarmError } from '../../../../model/errors.js'
 import type { Filters } from '../../../../model/filters.js'
 import type { LogMessage } from '../../../../model/logs/logs.js'

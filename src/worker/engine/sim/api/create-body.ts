@@ -1,3 +1,4 @@
+// Validates the body of `POST /containers/create` for the simulated engine.
 import Type, { type TSchema } from 'typebox'
 import Value from 'typebox/value'
 import { badRequest } from '../../../../model/errors.js'

@@ -1,3 +1,4 @@
+// Renders the network endpoints of simulated containers in the JSON formats of Docker's API.
 import { createHash } from 'node:crypto'
 import { ownValue } from '../../../../env/own.js'
 import { parseIpSubnet } from '../../../../model/networks/ip.js'

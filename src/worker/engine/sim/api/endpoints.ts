@@ -1,3 +1,5 @@
+// The routes of the simulated engine for `docker network connect` and `disconnect`. An endpoint is a container's
+// attachment to one network.
 import { ownValue } from '../../../../env/own.js'
 import { badRequest, SwarmError } from '../../../../model/errors.js'
 import { connectBodyShape } from '../../../../client/responses.js'

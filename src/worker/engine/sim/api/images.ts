@@ -1,3 +1,4 @@
+// The `/images` routes of the simulated engine, which imitates Docker's API without storing real images.
 import { SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/text/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'

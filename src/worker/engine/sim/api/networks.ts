@@ -1,3 +1,4 @@
+// The `/networks` routes of the simulated engine, which imitates Docker's API. Its networks carry no traffic.
 import { badRequest, SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/text/time.js'
 import type { SimNetwork } from '../networks.js'

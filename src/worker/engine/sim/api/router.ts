@@ -1,3 +1,5 @@
+// Maps Docker API requests to the handlers of the simulated engine. That engine keeps containers, images, volumes and
+// networks as objects in memory (`SimWorld`), and runs nothing.
 import { SwarmError } from '../../../../model/errors.js'
 import type { SimWorld } from '../world.js'
 import { failure, json, type SimResponse, type SimRequest } from './response.js'

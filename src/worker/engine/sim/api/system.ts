@@ -1,3 +1,5 @@
+// The routes of the simulated engine for `/_ping`, `/version`, `/info`, `/events` and `/system/df`. Most values are
+// fixed, and exist only because Docker's clients expect the fields.
 import { Condition } from '../../../../env/condition.js'
 import type { Filters } from '../../../../model/filters.js'
 import { formatTime } from '../../../../model/text/time.js'

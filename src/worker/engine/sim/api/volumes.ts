@@ -1,3 +1,4 @@
+// The `/volumes` routes of the simulated engine, which imitates Docker's API. Its volumes hold no data.
 import { SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/text/time.js'
 import type { SimVolume } from '../volumes.js'
