@@ -17,7 +17,10 @@ const root: SpecNode & { readonly $defs: Readonly<Record<string, SpecNode>> } = 
 
 const pascalCase = (key: string) => key.replaceAll(/(?:^|_)(\w)/g, (_, first: string) => first.toUpperCase())
 
-/** Adds the type of each section's entries. The routes leave them open, because they accept the short forms too. */
+/**
+ * Adds the type of each section's entries. The routes' own schemas allow any value there, because the routes also
+ * accept Compose's short syntax.
+ */
 export function withComposeTypes(model: { readonly properties?: object }): object {
   const sections = Object.entries(model.properties ?? {}).map(([key, section]: [string, object]) => {
     const [entry] = Object.values(root.properties?.[key]?.patternProperties ?? {})
@@ -37,7 +40,7 @@ function longForm(node: SpecNode, title: string): Readonly<Record<string, unknow
   if (node.oneOf !== undefined) {
     const forms = node.oneOf.map((form) => longForm({ ...form, description }, title))
     const findForm = (type: string) => forms.find((form) => form['type'] === type)
-    // Otherwise, Java's client sends an unset `entrypoint` as an empty list, which clears that of the image.
+    // Otherwise, Java's client sends an unset `entrypoint` as an empty list, which clears the image's entrypoint.
     if (findForm('null') && findForm('array')) return { ...findForm('array'), nullable: true }
     return findForm('object') ?? findForm('array') ?? forms[0] ?? {}
   }
