@@ -3,7 +3,7 @@
 
 interface ProblemTraits {
   /**
-   * What a deployment does if the problem exists after its services have started:
+   * How a deployment reacts if the problem exists after its services have started:
    * - `reports`: it ends with the outcome `troubled`.
    * - `waits`: it first waits, because the service may only be slow to start, and then reports the problem.
    * - `ignores`: it shows the problem and succeeds, because no deployment can fix it.
