@@ -1,4 +1,6 @@
-// A task gets the anonymous volumes of the task that it replaces, unless an update has changed the container.
+// In Docker Swarm, every restart of a task loses its anonymous volumes. In Skep, a task inherits the anonymous volumes
+// of the task that it replaces, if it runs on the same node and no update has changed the container's spec. Volumes
+// that a label declares as scratch (disposable) are not inherited.
 import { isDeepStrictEqual } from 'node:util'
 import { getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
@@ -47,19 +49,25 @@ export function hasAtMostOneReplica(spec: ServiceSpec): boolean {
   return replicas !== undefined && replicas <= 1
 }
 
-/** Returns the last of a slot's tasks that has run with anonymous volumes. Skips an update's unconfirmed candidate. */
+/**
+ * Returns the newest of a slot's (replica's) tasks that has run with anonymous volumes. Skips an update's new task that
+ * has not taken over the slot yet.
+ */
 export function findLastOwner(tasks: readonly Task[]): Task | undefined {
   const owners = tasks.filter((task) => task.status.container?.volumes !== undefined && !isCandidate(task))
   return findNewestTask(owners)
 }
 
-/** Whether anonymous volumes pass from one spec to the other. After an update, they start empty, as in Docker. */
+/**
+ * Whether two task specs describe the same container, so that anonymous volumes pass from one task to the other. After
+ * an update, the volumes start empty, as in Docker.
+ */
 export function isSameContainer(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
   if ((a.ForceUpdate ?? 0) !== (b.ForceUpdate ?? 0)) return false
   return isDeepStrictEqual(a.ContainerSpec, b.ContainerSpec)
 }
 
-/** Returns the anonymous volumes that a new task gets if it runs on their node. */
+/** Returns the anonymous volumes that a new task can inherit, and the node on which it must run to get them. */
 export function findInheritedVolumes(view: View, task: Task) {
   const owner = findLastOwner(view.tasks.by('slot', slotKey(task)))
   if (owner?.nodeId === undefined || !isSameContainer(owner.spec, task.spec)) return undefined

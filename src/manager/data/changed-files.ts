@@ -1,4 +1,6 @@
-// Tracks whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
+// A new image may migrate a service's files to a format that the old image cannot read. So Skep does not roll a service
+// back automatically once a new image has changed its files. This file records such changes, and looks them up before a
+// rollback. A "copy" is the record of a volume on one node (`LocalVolume`). See DESIGN.md.
 import { imageKey } from '../../model/images/image-reference.js'
 import {
   listTaskMounts,
@@ -55,9 +57,9 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
 }
 
 /**
- * Explains why the image of `previous` must not start on the service's data. The result may change when a
- * running task ends.
- * @returns the end of a sentence, or undefined if a newer image has changed none of the files.
+ * Explains why the image of `previous` must not start on the service's data. The result may change when a running task
+ * ends, because the task may write files as it stops.
+ * @returns the reason, worded to follow "because", or undefined if no newer image has changed the files.
  */
 export function findChangedFiles(view: View, service: Service, previous: Spec): string | undefined {
   if (listWritableMounts(previous).length === 0) return undefined
@@ -75,7 +77,8 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
     return `the new image ${verb} ${volumeKey(copy)}: ${risk}`
   }
 
-  // No node checks remote files, so they count as changed once the new image has run.
+  // Nodes do not check files on network shares or cluster volumes, so these count as changed once the new image has
+  // run.
   const tasks = view.tasks.by('service', service.id)
   const runsOldImage = (task: Task) => identifyImage(task.spec) === oldImage
   if (tasks.some((task) => runsOldImage(task) && runsAsDesired(task))) return undefined

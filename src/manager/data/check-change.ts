@@ -1,3 +1,6 @@
+// Protects users from losing data by accident. Refuses a deployment that would separate a service from its data, for
+// example by renaming a volume, unless the user accepts that with `--leave-data`. Mounts that are declared as scratch
+// (disposable) are not protected.
 import { wrongState } from '../../model/errors.js'
 import {
   getDataId,
@@ -29,9 +32,12 @@ export interface DataChange {
   readonly created: readonly ServiceSpec[]
   /** Whether the change removes the services that `after` lacks. */
   readonly prune: boolean
-  /** The names of the services that only an administrator can remove, if a deployer makes the change. */
+  /**
+   * If a deployer (a user restricted to certain stacks) makes the change: the names of the services that only an
+   * administrator may remove.
+   */
   readonly offLimits?: readonly string[]
-  /** The mounts whose data the user gives up, each from `mountName`. */
+  /** The mounts whose data the user gives up with `--leave-data`, in the format of `mountName`. */
   readonly leaveData: readonly string[]
 }
 
@@ -66,7 +72,7 @@ export function checkDataIsKept(view: View, change: DataChange): void {
   )`${dropped.map(({ text }) => text).join('. ')}. ${remedies}, add ${leave}, which deletes nothing`
 }
 
-/** Returns the `mountName` of each mount through which a spec gets back data that an update has dropped. */
+/** Returns the mounts with which a spec goes back to data that an earlier update left behind, by `mountName`. */
 export function listReturningMounts(view: View, spec: ServiceSpec): readonly string[] {
   const names: string[] = []
   for (const copy of view.localVolumes.by('service', spec.Name)) {
@@ -114,7 +120,7 @@ function listProtectedData(change: DataChange): readonly ServiceData[] {
   }))
 }
 
-/** Whether a mount is data before or after a change. The change may also declare it scratch. */
+/** Whether a mount counts as data, either before or after the change. False if the change declares it as scratch. */
 function isProtected({ spec }: ServiceData, data: StoredData, { after }: DataChange): boolean {
   const next = after.find(({ Name }) => Name === spec.Name)
   if (next !== undefined && isDeclaredScratch(next, data.target)) return false

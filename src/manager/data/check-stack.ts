@@ -1,3 +1,6 @@
+// The preflight check of a deployment's local volumes and bind mounts. It asks the nodes which of them exist and who
+// writes to them, and refuses the deployment if a task could not start on its data. A "copy" is one node's directory of
+// a volume, and a "marker" is the ID that Skep writes onto that directory to recognize it later.
 import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
@@ -47,9 +50,9 @@ interface Verdict {
 }
 
 /**
- * Asks the nodes about a stack's data before it is deployed. The scheduler and the nodes enforce the data rule for every
+ * Asks the nodes about a stack's data before it is deployed. The scheduler and the nodes make the same checks for every
  * task anyway. This check only refuses earlier, before a deployment stops old tasks whose replacements cannot start.
- * @returns notes for the plan.
+ * @returns notes for the deployment's plan, which the user sees.
  * @throws {SwarmError} FailedPrecondition, with a line for each obstacle and its remedy.
  */
 export async function checkStackData(
@@ -72,7 +75,8 @@ export async function checkStackData(
   for (const { volume, group } of volumes) {
     const judge = isUnknown(view, volume) ? judgeUnknown : judgeKnown
     const verdict = judge(view, volume, group, responses.get(volumeKey(volume)) ?? [])
-    // A user who repairs the data must be able to deploy its services without replicas.
+    // Do not refuse services that are scaled to zero, because a user needs to deploy them that way while repairing the
+    // data.
     const isStopped = group.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
     if (!isStopped) refusals.push(...verdict.refusals)
     notes.push(...verdict.notes)
@@ -183,8 +187,8 @@ function listHostsWithData(view: View, volume: VolumeName, responses: readonly S
 }
 
 /**
- * Whether a service stays on its node, whatever the search finds, because it already runs on these files as scratch, or
- * has other data.
+ * Whether a service stays on its node whatever the nodes report. That is so if it already runs on these files, which
+ * did not count as data so far, or if it has other data on a node.
  */
 function isAlreadyPlaced(
   view: View,

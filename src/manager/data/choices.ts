@@ -1,5 +1,6 @@
-// Applies users' explicit decisions about data: `skep volume use` and `forget`, `docker volume rm`, and the nodes that
-// a deployment has chosen.
+// Applies users' explicit decisions about local data: `skep volume use` and `forget`, `docker volume rm`, and the nodes
+// that a deployment has chosen for new data. A "copy" is the record of a volume on one node (`LocalVolume`). Replicas
+// run on the node of the copy that lists them as `users`. A copy that they have left is marked as old.
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   buildReplicaIdentity,
@@ -61,7 +62,9 @@ export interface CopyChoice {
   readonly marker: DataMarker
 }
 
-/** See `Control.useVolume`. */
+/**
+ * Implements `skep volume use`: makes the volume's replicas use the copy on the given node. See `Control.useVolume`.
+ */
 export function useCopy(
   tx: Tx,
   { name, nodeId, from, marker }: CopyChoice,
@@ -86,7 +89,8 @@ export function useCopy(
       `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
     )
   const { oldSinceMs } = known ?? {}
-  // The node may be marking the copy as old at this moment.
+  // The node may be writing `oldSinceMs` into the directory's marker right now. So record the marker with that field
+  // too, or the node would refuse the directory afterwards.
   switchTo(tx, others, target, {
     ...(oldSinceMs !== undefined && { oldSinceMs: Math.floor(oldSinceMs) }),
     ...marker,
@@ -111,7 +115,7 @@ function chooseSources(
   )`${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with ${option('from')}`
 }
 
-/** Gives the replicas of `sources` to `target`, and replaces their tasks. */
+/** Switches the replicas that use `sources` to the copy `target`, and replaces their tasks. */
 export function switchTo(
   tx: Tx,
   sources: readonly LocalVolume[],
@@ -120,7 +124,7 @@ export function switchTo(
 ): void {
   const reason = `${volumeKey(target)} is now on ${target.hostname}`
   for (const source of sources) replaceTasks(tx, source, reason)
-  // Replace the blocked tasks, because they may still expect the previous data.
+  // Also replace the tasks that are blocked on the target's node, because they may still expect the previous data.
   replaceTasks(tx, handOver(tx, sources, target, marker), reason, isHeldBack)
 }
 
@@ -130,7 +134,7 @@ function keepApart(view: View, a: string, b: string): boolean {
   return !wantsOneCopy(findReplicaService(view, a)?.spec ?? {})
 }
 
-/** See `Control.forgetVolume`. */
+/** Implements `skep volume forget`: lets the replicas start without their data. See `Control.forgetVolume`. */
 export function forgetCopies(tx: Tx, name: string, node: string | undefined): readonly NodeRef[] {
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)
@@ -187,8 +191,8 @@ export function releaseCopy(tx: Tx, copy: LocalVolume): void {
 }
 
 /**
- * Replaces a copy's tasks so that they start empty. Marks the copies that a search has found as old, or the new tasks
- * would start on those.
+ * Replaces a copy's tasks, so that the new tasks start with an empty volume. Copies that a search has found on other
+ * nodes are marked as old, because the new tasks would otherwise start on them.
  */
 function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
   replaceTasks(tx, copy, reason, concerns)
@@ -209,7 +213,7 @@ export function recordDataNodes(tx: Tx, services: readonly Service[], dataNodes:
   for (const plan of planned) {
     const { mount, nodeId } = plan
     if (isAlreadyPlaced(tx, plan) || isNonLocal(tx, volumeKey(mount))) continue
-    // Any other chosen copy is only an earlier plan, or has only been read.
+    // Any other chosen copy has no writes: it was only planned by an earlier deployment, or only read. Replace it.
     for (const { id } of listCopies(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
     const copy = ensureCopy(tx, mount, nodeId)
     tx.update('localVolumes', copy.id, { ...inUse, marker: undefined })
@@ -242,7 +246,9 @@ function planCopies(view: View, service: Service, dataNodes: readonly DataNode[]
   return planned
 }
 
-/** Whether the existing records make the plan needless, or forbid it. */
+/**
+ * Whether the planned copy must not be recorded, because the data already has a location or the node has an old copy.
+ */
 function isAlreadyPlaced(view: View, { replica, mount, nodeId }: PlannedCopy): boolean {
   for (const copy of listCopies(view, mount)) {
     const isOnNode = copy.nodeId === nodeId
@@ -266,7 +272,10 @@ function isWritten({ type, users, mountedBy, marker, lock }: LocalVolume): boole
   return marker !== undefined || lock !== undefined
 }
 
-/** Chooses the copies to forget if the user names no node: the unavailable ones, else the dropped ones, else all. */
+/**
+ * Chooses the copies to forget if the user names no node. Prefers the unavailable copies, then those that an update no
+ * longer mounts, and otherwise takes all.
+ */
 function chooseCopiesToForget(view: View, volume: VolumeName): readonly LocalVolume[] {
   const copies = listCopies(view, volume).filter(isCurrent)
   if (copies.length === 0)

@@ -1,3 +1,7 @@
+// The scheduler's rule for tasks with local volumes or bind mounts: a task starts only on the data that its replica
+// (slot) last wrote, and otherwise waits. `chooseByData` picks the task's node, and `listExpectedData` says what that
+// node must find there. A "copy" is the record of a volume on one node (`LocalVolume`). "Scratch" mounts, such as
+// caches, are disposable and do not tie a task to a node. See DESIGN.md.
 import { getTaskVisibility, taskNameFor } from '../../model/access/visibility.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { fieldGroup } from '../../model/field-group.js'
@@ -57,13 +61,14 @@ import {
 import { listLeftLeases } from './leases.js'
 import { mayRespond } from './search.js'
 
-// `chooseByData` picks a task's node, and `listExpectedData` says what that node must find. See DESIGN.md.
-
 /** Where a task must go because of its local data. */
 export type Choice =
-  /** `isTaken`: the slot's running task must stop there before this one starts (see `Task.assignment.insteadOf`). */
+  /**
+   * The task must run on this node. With `isTaken`, the slot's running task must stop there before this one starts (see
+   * `Task.assignment.insteadOf`).
+   */
   | { readonly kind: 'node'; readonly nodeId: string; readonly isTaken?: boolean }
-  /** Without a reason, the task waits only for a moment, and its status stays as it is. */
+  /** The task must wait. Without a `reason`, the wait is brief, and the task's status stays as it is. */
   | { readonly kind: 'wait'; readonly reason?: DataWait }
   /**
    * The task can run on any node. It prefers one that meets the constraints of the services that share its volumes,
@@ -115,8 +120,8 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     return chooseAnonymousDataNode(task, context) ?? preferScratchNode(task, anywhere, context)
   }
 
-  // A slot can have two tasks that have not started: its current task and a candidate. They must not wait for each
-  // other.
+  // A slot can have two tasks that have not started: its current task and an update's replacement. These two must not
+  // wait for each other.
   const slotMate = placed(replicaName(task)).find(
     (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
   )
@@ -140,8 +145,8 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
 }
 
 /**
- * Waits while a move, restore or backup has locked a volume. That includes scratch, which may be another service's
- * data.
+ * Waits while a move, restore or backup has locked one of the task's volumes. That includes scratch volumes, because
+ * another service may keep data in them.
  */
 function awaitLocks(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   for (const mount of listTaskMounts(task)) {
@@ -152,7 +157,10 @@ function awaitLocks(view: View, task: Task, locations: readonly DataLocation[]):
   return undefined
 }
 
-/** Waits while the replica's former task may still write to another copy, under a lease of `skep.failover`. */
+/**
+ * Waits while the replica's former task may still write to another copy. With `skep.failover`, a node that is cut off
+ * keeps its tasks running until its lease expires.
+ */
 function awaitLeases(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   for (const mount of listTaskMounts(task)) {
     for (const copy of listLeftLeases(view, replicaName(task), mount)) {
@@ -163,7 +171,7 @@ function awaitLeases(view: View, task: Task, locations: readonly DataLocation[])
   return undefined
 }
 
-/** Returns what the node must find in each of the task's data mounts. */
+/** Returns the conditions that the node must check on each of the task's data mounts before it starts the task. */
 export function listExpectedData(view: View, task: Task, nodeId: string): NonNullable<TaskData['expected']> {
   const mounts = listTaskDataMounts(view, task).filter((mount) => !isReadOnlyBind(mount))
   return mounts.map((mount) => {
@@ -224,7 +232,10 @@ function preferScratchNode(task: Task, choice: Choice, context: ChoiceContext): 
   return { ...choice, lastNodeId: nodeId }
 }
 
-/** Waits until the nodes have said whether they have the volumes that no task uses yet. Ignores nodes that are down. */
+/**
+ * Waits until the nodes have reported whether they have the volumes that no task uses yet (see `search-loop.ts`).
+ * Ignores nodes that are down.
+ */
 function awaitSearch(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   const unknown = locations.find((location) => location.isUnknown)
   if (unknown === undefined) return undefined
@@ -258,7 +269,10 @@ function awaitDuplicates(
   return undefined
 }
 
-/** Whether a service has used the data, and has a task that should use it, even if none runs now, as after a reboot. */
+/**
+ * Whether a service has used the data, and still has a task that is meant to use it. That task need not be running now,
+ * for example just after a reboot.
+ */
 function ownsData(view: View, serviceId: string, location: DataLocation): boolean {
   const usedCopies = listRequiredCopies(location).filter((copy) => !isNewTo(serviceId, [copy]))
   const hasCopy = (task: Task) => usedCopies.some(({ users }) => users.includes(replicaName(task)))
@@ -407,8 +421,9 @@ function findSiblingNodes(task: Task, key: string, { placed }: ChoiceContext): R
 }
 
 /**
- * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
- * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
+ * Returns the nodes on which a new replica should not create its data. If some nodes have a copy that no replica uses
+ * yet, the replica should go there, so all other nodes are returned. Otherwise, returns the nodes with an old copy, or
+ * with the copy of another replica that is not running.
  */
 function listNodesToAvoid(
   task: Task,
@@ -490,7 +505,8 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
       copy: copyName(view, copy),
       taskName: taskNameFor(getTaskVisibility(task), other),
     })
-  // Only a start-first update lets a task of the service overlap with its successor.
+  // A task may overlap only with a predecessor of its own service that is still meant to run, as in a start-first
+  // update. Any other predecessor must end first.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
   const running = findTaskSharingResources(view, task)
   const replacesTaskHere = running?.nodeId === nodeId

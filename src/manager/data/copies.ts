@@ -1,3 +1,6 @@
+// Reads and writes the table `localVolumes`. Each record is a "copy": the files that one node has in a local volume or
+// bind mount, with the replicas that use them. A copy is "old" once its replicas have moved on, and "found" if a search
+// has seen it but no task has used it. Its "marker" is the ID and time that the node writes onto the directory.
 import { createHash } from 'node:crypto'
 import { isLeftOut } from '../../model/backups/backups.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
@@ -100,7 +103,9 @@ export function markCopyOld(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume):
   })
 }
 
-/** Gives the replicas of `sources` to `target`, which then has this marker. The sources become old copies. */
+/**
+ * Transfers the replicas of `sources` to `target`, and stores `marker` as its marker. The sources become old copies.
+ */
 export function handOver(
   tx: Tx,
   sources: readonly LocalVolume[],
@@ -149,7 +154,10 @@ export function hasRejoined(view: View, old: Node): boolean {
   return view.nodes.by('name', getHostname(old).toLowerCase()).some((node) => hasRejoinedAs(old, node))
 }
 
-/** Compares the address too, because a clone of a host has the same name and files. */
+/**
+ * Whether `node` is the host of `old`, joined again. Compares the address too, because a cloned host has the same name
+ * and files.
+ */
 function hasRejoinedAs(old: Node, node: Node): boolean {
   return (
     old.status.state === 'down' &&
@@ -159,7 +167,7 @@ function hasRejoinedAs(old: Node, node: Node): boolean {
   )
 }
 
-/** Removes mounts from a copy's record, and the replicas of the services that have none left. */
+/** Returns a copy's lists without these mounts. A service that has no mount left also loses its replicas in `users`. */
 export function removeMounts(
   { users, mountedBy }: LocalVolume,
   mounts: readonly RecordedMount[],
@@ -190,7 +198,7 @@ export function findReplicaService(view: View, replica: string): Service | undef
   return view.services.by('name', parseServiceName(replica).toLowerCase())[0]
 }
 
-/** Keeps the markers that a task's node has reported, if they are newer than the recorded ones. */
+/** Stores the markers that a task's node has reported, if they are newer than the recorded ones. */
 export function recordMarkers(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return
   for (const mount of listTaskMounts(task)) {
@@ -251,8 +259,8 @@ export function findFirstLock(copies: readonly LocalVolume[]): LockedVolume | un
 }
 
 /**
- * Like `listCopies`, but skips the unused copy that an aborted move has left on a lost target. That copy stays locked,
- * which must not block tasks on other nodes.
+ * Like `listCopies`, but skips the unused copy that an aborted move has left on a target node that is now lost. That
+ * copy stays locked, and its lock must not block tasks on other nodes.
  */
 export function listReachableCopies(view: View, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume).filter(
@@ -294,7 +302,7 @@ export function isRestorable(view: View, replica: string, volume: VolumeName): b
   return isSaved && !isLeftOut(findReplicaService(view, replica), replica, volume)
 }
 
-/** Whether a copy is missing, and the backup target has not yet listed its backups of that copy. */
+/** Whether a copy is missing, and the leader has yet to look up its backups at the backup target. */
 export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
   return getCluster(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
 }
@@ -313,7 +321,10 @@ export function isMissing(view: View, { nodeId, isUnconfirmed }: LocalVolume): b
   return isUnconfirmed === true || (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
 }
 
-/** Whether all services that have used the copy were removed. A new one of the same name has another ID. */
+/**
+ * Whether all services that have used the copy were removed. Compares IDs, so a new service with the same name does not
+ * count.
+ */
 export function isAbandoned(view: View, { users, mountedBy, lock }: LocalVolume): boolean {
   const isUsed = users.length > 0 && mountedBy.length > 0
   return isUsed && lock === undefined && mountedBy.every(({ serviceId }) => !view.services.get(serviceId))

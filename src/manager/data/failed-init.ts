@@ -1,4 +1,6 @@
-// Remembers the data that a failed first start has left half written. See DESIGN.md.
+// If the first start of a database fails halfway, its directory is no longer empty, so later starts skip the init
+// scripts and run on incomplete data. This file marks such a volume (`LocalVolume.failedInit`), so that the status can
+// report it. See DESIGN.md.
 import { listTaskMounts, replicaName } from '../../model/volumes/local-volumes.js'
 import type { MountMarker, Task } from '../../model/objects.js'
 import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/tasks/task-predicates.js'

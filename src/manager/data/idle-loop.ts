@@ -1,3 +1,6 @@
+// A node checks a task's data before it starts the task, so a stopped service or a cron job would notice a loss only at
+// its next start. This loop asks the nodes about such data from time to time. A "copy" is the record of a volume on one
+// node. It is "mismatched" if the directory no longer matches that record.
 import { findBlockingDifference } from '../../model/volumes/data-check.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
@@ -6,7 +9,10 @@ import type { LoopFactory } from '../loop/loop.js'
 import { findReplicaService, listTasksUsing } from './copies.js'
 import { hasStarted } from './mounts.js'
 
-/** How often to check a copy. A mismatched one comes sooner, so that the status recovers once its files are back. */
+/**
+ * How often to check a copy. A mismatched copy is checked more often, so that the status recovers soon after its files
+ * are back.
+ */
 const intervalMs = { usual: 300_000, mismatched: 10_000 }
 
 /** Whether a service has files in the copy, and no task, backup, move or search is using or checking them. */
@@ -20,7 +26,9 @@ function isIdle(view: View, copy: LocalVolume): boolean {
   )
 }
 
-/** Checks the data of stopped services and cron jobs, so that a user hears of a prune before the next start. */
+/**
+ * Sets or clears `LocalVolume.isMismatched`, so that a user learns of a pruned volume before the service's next start.
+ */
 export function createIdleDataLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
@@ -28,7 +36,9 @@ export function createIdleDataLoop(inspect: InspectData): LoopFactory {
     const schedule = ({ id, isMismatched }: LocalVolume) =>
       copies.addAfter(id, isMismatched ? intervalMs.mismatched : intervalMs.usual)
 
-    /** Keeps the last verdict if the node does not respond. */
+    /**
+     * Asks the node whether the directory differs from the record. Keeps the last result if the node does not respond.
+     */
     async function isMismatched(copy: LocalVolume): Promise<boolean | undefined> {
       const node = view.nodes.get(copy.nodeId)
       if (node === undefined || !isIdle(view, copy)) return false

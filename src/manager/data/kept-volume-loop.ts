@@ -1,3 +1,6 @@
+// When a replica restarts without its anonymous volumes, for example on another node, those volumes may hold the only
+// copy of its data. `kept-volumes.ts` decides which of them to keep. This loop stores that in `Task.keptVolumes`, and
+// releases the volumes that turn out to have no data.
 import { mayHaveData } from '../../model/volumes/data-check.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Service, Task } from '../../model/objects.js'
@@ -7,7 +10,7 @@ import { hasAtMostOneReplica } from './anonymous.js'
 import { listLeftVolumes, listOutdatedRecords, setKeptState, type VolumeWithOwner } from './kept-volumes.js'
 
 const backoff = { firstMs: 500, maxMs: 30_000 }
-/** A prune can delete a volume without Skep's knowledge. */
+/** How often to check a kept volume again, because a prune can delete it without Skep's knowledge. */
 const recheckMs = 300_000
 
 /** Records the anonymous volumes that replicas leave behind, and asks their nodes whether they have data. */

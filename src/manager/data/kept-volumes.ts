@@ -1,4 +1,6 @@
-// Decides which anonymous volumes must outlast their tasks, because they may be the only copy of data. See DESIGN.md.
+// A node normally deletes anonymous volumes together with their last container. But if a service's only replica has
+// restarted without such a volume, for example on another node, the volume may hold the only copy of its data. This
+// file decides which volumes to keep, until a user mounts or deletes them. See DESIGN.md.
 import { isDeepStrictEqual } from 'node:util'
 import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { volumeKey } from '../../model/volumes/local-volumes.js'
@@ -15,7 +17,7 @@ import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
 import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
 
-/** Directories whose files, by the Filesystem Hierarchy Standard, no application needs in order to work. */
+/** Directories that hold only temporary files, caches and logs, according to the Filesystem Hierarchy Standard. */
 const transientPath = /^(\/var)?\/(tmp|run|cache|log)(\/|$)/
 
 /** An anonymous volume, with the last task that has run on it. */
@@ -33,7 +35,7 @@ export function isKnownData({ spec }: Service, target: string): boolean {
   return kind === undefined ? isDatabaseDirectory(target) : kind === 'data'
 }
 
-/** Returns what the service's tasks must record in `keptVolumes`. Writes nothing. */
+/** Returns the volumes that the service's tasks must list in `keptVolumes`. Writes nothing. */
 function planKeptVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
   const tasks = view.tasks.by('service', service.id)
   const planned: VolumeWithOwner[] = []
@@ -94,7 +96,8 @@ function judgeVolume(
   }
   // The same container has restarted without its volume, for example on another node.
   if (!isData && transientPath.test(target)) return undefined
-  // A task that keeps crashing tries one node after another, and gets a new volume on each. Only the first has data.
+  // A task that keeps crashing tries one node after another, and gets a new volume on each. Only the first of these
+  // volumes has data, so keep one volume per crash loop.
   const { firstFailureId, quickFailures = 0 } = next.restart ?? {}
   if (quickFailures === 0 || firstFailureId === undefined) return volume
   const isFromSameLoop = view.tasks
@@ -108,7 +111,8 @@ function judgeVolume(
 export function listOutdatedRecords(view: View, service: Service) {
   const planned = planKeptVolumes(view, service).map(({ volume }) => volume)
   const outdated: { readonly taskId: string; readonly keptVolumes: KeptVolume[] | undefined }[] = []
-  // Each task with the volume needs the record, because the last container to go would delete the volume.
+  // Every task that mounted the volume needs the record, because removing the last of their containers would otherwise
+  // delete the volume.
   for (const task of view.tasks.by('service', service.id)) {
     const volumes = planned.filter(({ name }) => hasVolume(task, name))
     if (isDeepStrictEqual(volumes, task.keptVolumes ?? [])) continue
@@ -133,7 +137,7 @@ export function isReplaced(view: View, owner: Task): boolean {
   return listLaterTasks(view.tasks.by('service', owner.serviceId), owner).length > 0
 }
 
-/** Whether the reaper must spare a task, because it records a volume that its replica has left. */
+/** Whether the task reaper must keep a task, because the task holds the record of a volume that was left behind. */
 export function ownsLeftVolume(view: View, task: Task): boolean {
   if (task.status.container?.volumes === undefined) return false
   const service = view.services.get(task.serviceId)

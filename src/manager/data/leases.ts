@@ -1,4 +1,6 @@
-// The core's part of `skep.failover`: data leaves an unreachable node only after that node's lease has expired.
+// Guards against two writers when a replica's data is restored from a backup on another node. With `skep.failover`, a
+// node holds a lease, and stops the replica's task if it loses the leader. The replica starts elsewhere only after that
+// lease has expired. Without a lease, Skep can only warn. A "copy" is the record of a volume on one node.
 import { parseBackupRules } from '../../model/backups/backups.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
 import { parseVolumeName, parseServiceName, type VolumeName } from '../../model/volumes/local-volumes.js'
@@ -17,7 +19,10 @@ export function isDownOrRemoved(view: View, nodeId: string): boolean {
   return (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down'
 }
 
-/** Lists the copies to which a replica's former task may still write: their node is lost, or a user has given them up. */
+/**
+ * Lists the copies to which a replica's former task may still write: their lease has not expired, and either their node
+ * is lost or the replica no longer uses them.
+ */
 export function listLeftLeases(view: View, replica: string, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume)
     .filter((copy) => isLeased(copy) && copy.lease?.holders.includes(replica))
@@ -61,8 +66,8 @@ export function hasReturned(view: View, { from, outage }: VolumeMove): boolean {
 }
 
 /**
- * Whether a user restores the data of a service with `skep.backup.before`. That may be a dump, which the user has yet
- * to load, and which the next backup overwrites.
+ * Whether this is a user's restore of a service with `skep.backup.before`. That command often writes a database dump.
+ * The user has yet to load the restored dump, and the next backup would overwrite it.
  */
 export function mayRestoreDump(view: View, replica: string, { failover }: Restore): boolean {
   const service = findReplicaService(view, replica)
@@ -79,7 +84,7 @@ export function formatOldWriter({ from, restore }: Restore): string {
   return `the old task of ${restore?.replica} may still run and write on ${from.hostname}, because no lease of skep.failover stops it: make sure that this host is off`
 }
 
-/** Tells a user what a planned or running restore costs. */
+/** Returns the warnings about a planned or running restore, such as which writes it loses. */
 export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const { restore, outage, from } = move
   if (restore?.replica === undefined) return []

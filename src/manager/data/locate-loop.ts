@@ -1,3 +1,6 @@
+// Finds a replica's data again when the record of its location (a "copy", see `LocalVolume`) may be wrong: after the
+// swarm was restored from a backup, or after the copy's node was removed or has joined again. The loop asks the nodes,
+// and `locate.ts` judges their responses.
 import { isDeepStrictEqual } from 'node:util'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { SwarmError } from '../../model/errors.js'
@@ -11,15 +14,14 @@ import { confirmed, ensureCopy, hasRejoined, findReplicaService, findReplicaSpec
 import { locate, showsNewerFiles } from './locate.js'
 import { askNodes, type SearchResponse } from './search.js'
 
-/** A task waits for the result, so the pauses are short. */
+/** The delays between retries are short, because a task is waiting for the result. */
 const backoff = { firstMs: 500, maxMs: 10_000 }
 /** How often a node that is ready may fail to respond before the loop decides without it. */
 const maxTries = 4
 
 /**
- * Asks all nodes for the data whose record may be wrong: after a restore of the swarm, and when its node was removed
- * or has joined again. It repeats the question after a restore, because a user may put the files back. A node
- * that a restored swarm could not ask delays nothing, and is asked when it returns.
+ * After a restore of the swarm, the loop keeps asking until the data is found, because a user may put the files back.
+ * It does not wait for a node that is down, but asks that node when it returns.
  */
 export function createDataLocateLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
@@ -40,7 +42,8 @@ export function createDataLocateLoop(inspect: InspectData): LoopFactory {
       const responses = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
       const isDone = await store.update((tx) => {
         if (!isLate) return record(tx, id, responses, waitsForAll)
-        // Give up on a node that stays silent. It is asked again when the record changes, as with each new marker.
+        // After `maxTries`, give up on a node that does not respond. It is asked again when the record changes, which
+        // happens whenever a running task renews the directory's marker.
         return recordLate(tx, id, responses) || !waitsForAll
       })
       if (!isDone) throw new SwarmError('Unavailable', 'no node has shown the data')
@@ -68,7 +71,7 @@ function hasQuestion(view: View, copy: LocalVolume): boolean {
   return needsLocating(view, copy) || listReturnedNodes(view, copy).length > 0
 }
 
-/** A host that joins again is a new node with its old name. */
+/** Also matches by hostname, because a host that joins again is a new node with its old name. */
 const isHost = (node: Node, { nodeId, hostname }: NodeRef) =>
   node.id === nodeId || getHostname(node) === hostname
 
@@ -85,7 +88,10 @@ function needsLocating(view: View, { isUnconfirmed, users, nodeId, lock }: Local
   return isUnconfirmed === true || node === undefined || hasRejoined(view, node)
 }
 
-/** Whether to ask this node for the data. It must meet the constraints, or any node could claim any data. */
+/**
+ * Whether to ask this node for the data. The node must meet the service's placement constraints, because a compromised
+ * node could otherwise attract any task by claiming to have its data.
+ */
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
   const suits = (replica: string) =>
     [findReplicaSpec(view, replica), findReplicaService(view, replica)?.spec].some((spec) =>
@@ -94,7 +100,10 @@ function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolea
   return node.id === nodeId || (node.witness !== true && users.every(suits))
 }
 
-/** @returns false if the nodes must be asked again. */
+/**
+ * Stores where the responses place the data.
+ * @returns false if the nodes must be asked again.
+ */
 function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsForAll: boolean): boolean {
   const copy = tx.localVolumes.get(id)
   if (copy === undefined || !needsLocating(tx, copy)) return true
@@ -121,7 +130,8 @@ function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsF
 }
 
 /**
- * Records the newer files of nodes that have returned. The tasks stay, because both copies may have writes by now.
+ * Records that a node which has returned late has newer files. The tasks stay where they are, because both copies may
+ * have writes by now, so only the user can choose.
  * @returns false if a node must be asked again.
  */
 function recordLate(tx: Tx, id: string, responses: readonly SearchResponse[]): boolean {

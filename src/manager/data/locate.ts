@@ -1,3 +1,6 @@
+// Decides which node has a replica's data when the stored record (a "copy", see `LocalVolume`) may be wrong. The
+// evidence is the marker that nodes write onto each data directory: its ID identifies the data, its time says when a
+// task last used it, and its node ID says where.
 import { describeDifference, toMarker } from '../../model/volumes/data-check.js'
 import {
   getHostname,
@@ -15,9 +18,9 @@ import { abandonMove } from './moves.js'
 import { mayRespond, type SearchResponse } from './search.js'
 
 /**
- * Marks all local data as unconfirmed after the swarm was restored from a backup, because its hosts may be new and
- * empty. Cancels the moves and restores that have not begun to install their files, because they would overwrite newer
- * data.
+ * Marks all local data as unconfirmed after the swarm was restored from a backup, because the swarm's hosts may be new
+ * and empty. Also cancels the volume moves and restores that have not begun to install their files, because these would
+ * overwrite newer data.
  */
 export function markDataUnconfirmed(tx: Tx): void {
   for (const move of tx.volumeMoves.list())
@@ -110,7 +113,10 @@ function listNewerDirectories(
   return directories.sort((a, b) => b.marker.atMs - a.marker.atMs)
 }
 
-/** Whether a task has run on the directory on this node. A directory that was only copied there names another node. */
+/**
+ * Whether a task on this node has used the directory. If the directory was only copied there, its marker names another
+ * node.
+ */
 function wasUsedThere({ node, marker }: ReportedDirectory): boolean {
   return marker.nodeId === node.id
 }
@@ -120,7 +126,8 @@ function replacesOriginal(view: View, copy: LocalVolume, directory: ReportedDire
   if (wasUsedThere(directory)) return true
   // The original is gone with its node.
   if (view.nodes.get(copy.nodeId) === undefined) return true
-  // The host has rejoined. But a restored swarm's record is too old to tell whether it still has the newest files.
+  // The directory is on the same host, which has joined again. That is not enough in a restored swarm, whose record is
+  // too old to tell whether this host still has the newest files.
   return !copy.isUnconfirmed && isOnHost(view, copy, directory.node)
 }
 

@@ -1,3 +1,6 @@
+// Works out which nodes a task may run on because of its local volumes and bind mounts. A replica returns to its own
+// copy of a volume. A replica without a copy may share that of another service, or start empty. `choose.ts` makes the
+// final choice from these results.
 import { isDeepStrictEqual } from 'node:util'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
@@ -82,7 +85,10 @@ function findDataLocation(view: View, task: Task, mount: LocalMount, hasOneCopy:
   return location
 }
 
-/** Lists the copies that a task may use besides its own. Those that only a search has found are the last resort. */
+/**
+ * Lists the copies that a task may use besides its own. Copies that no task has used yet, and that only a search of the
+ * nodes has found, are the last resort.
+ */
 function listSharedCopies(
   view: View,
   task: Task,
@@ -105,12 +111,12 @@ function listSharedCopies(
   return chosen.length > 0 ? chosen : foundBySearch
 }
 
-/** Returns how many nodes may have a copy of a service's volume, with a replica for each. */
+/** Returns how many copies of a volume the service can use: one per replica, or one with `skep.volume-copies=one`. */
 export function countNeededCopies(spec: ServiceSpec): number {
   return wantsOneCopy(spec) ? 1 : (spec.Mode?.Replicated?.Replicas ?? 1)
 }
 
-/** Whether no task of a service has used any of these copies. Only such a service waits for other writers. */
+/** Whether no task of the service has used any of these copies. Only such a first start waits for other writers. */
 export function isNewTo(serviceId: string | undefined, copies: readonly LocalVolume[]): boolean {
   return !copies.some(({ mountedBy }) => mountedBy.some((mount) => mount.serviceId === serviceId))
 }
@@ -251,11 +257,12 @@ export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
 
 /**
  * Whether, by default, the task should run on the node where this volume already is. If all replicas of a service mount
- * the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a job, it applies to
- * every task.
+ * the same volume name, this applies only to replica 1, and the others spread out as in Docker. For a job, it applies
+ * to every task.
  *
- * Unrelated services often bind-mount the same path. So a path counts only for a task without named volumes: a job
- * follows a service there, and a service takes files that no other service uses.
+ * Unrelated services often bind-mount the same path. So a host path counts only for a task without named volumes. A job
+ * then runs where a service uses the path, and replica 1 of a service runs where the path has files that no other
+ * service uses.
  */
 function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
   const { type, source, index } = mount

@@ -1,3 +1,6 @@
+// When a replica's data moves to another node, the files that stay behind become an "old copy". This loop has their
+// node note that on the directory itself. A swarm that is later restored from an earlier backup can then still tell
+// that these files are outdated.
 import { isCurrent } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
@@ -6,8 +9,8 @@ import type { LoopFactory } from '../loop/loop.js'
 import { listCopies } from './copies.js'
 
 /**
- * Whether the node must still mark an old copy as old on its disk. A restored swarm first locates its data and asks
- * this copy's node, because the copy may turn out to be the newest.
+ * Whether the node has yet to mark an old copy on its disk. In a restored swarm, that waits until the data is located
+ * and this copy's node has been asked, because the copy may turn out to be the newest.
  */
 function needsMark(view: View, copy: LocalVolume): boolean {
   if (isCurrent(copy) || copy.isMarkedOld === true || copy.lock !== undefined) return false
@@ -16,7 +19,7 @@ function needsMark(view: View, copy: LocalVolume): boolean {
   return !copy.isNewer && !listCopies(view, copy).some(isInDoubt)
 }
 
-/** Tells the nodes to mark each old copy as old on disk, because a swarm restored from a backup may lack the record. */
+/** Tells the nodes to mark each old copy on disk, and records that in `LocalVolume.isMarkedOld`. */
 export function createDataMarkLoop(mark: MarkOld): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store

@@ -1,3 +1,6 @@
+// Decides which of a task's local mounts are "data" and which are "scratch". A task starts only on the data that its
+// replica last wrote (the data rule, see DESIGN.md), so data ties the task to a node. Scratch, such as a cache, is
+// disposable. A "copy" is the record of a data volume on one node (`LocalVolume`).
 import {
   isChosen,
   isTemplate,
@@ -58,7 +61,8 @@ export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[
 
 /** Whether the data rule applies to a mount that `spec` declares as data, perhaps only since the task was assigned. */
 function isCovered(view: View, task: Task, spec: ServiceSpec, mount: LocalMount): boolean {
-  // The scheduler may still place a task without a node, even one that is about to be removed.
+  // The rule always applies to a task that has no node yet, because the scheduler may still place the task, even if it
+  // is about to be removed.
   if (task.nodeId === undefined) return true
   // The task's node already treats the mount as data.
   if (task.data?.expected?.some(({ index }) => index === mount.index)) return true
@@ -73,7 +77,10 @@ function isCovered(view: View, task: Task, spec: ServiceSpec, mount: LocalMount)
   return task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)
 }
 
-/** Whether the mount is scratch in the task's release, and a newer spec has dropped it, perhaps with its label. */
+/**
+ * Whether the mount was scratch in the task's own spec, and the newest spec no longer has the mount. The newest spec
+ * may also have lost the label that declared it as scratch, and that must not turn the mount into data.
+ */
 function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined) return false
@@ -91,7 +98,7 @@ export function mayMount(view: View, replica: string, copy: VolumeName): boolean
   )
 }
 
-/** Whether the service's spec gives a replica a mount that shows the copy. */
+/** Whether the service's spec gives the replica a mount with access to the copy's files. */
 export function mountsCopy(service: Service, replica: string, copy: VolumeName): boolean {
   const identity = buildReplicaIdentity(service, parseSlot(replica) ?? 0)
   return listTaskMounts(identity).some((mount) => exposes(mount, copy))

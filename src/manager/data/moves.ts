@@ -1,3 +1,6 @@
+// Updates the records of local volumes at each step of `skep volume move` or a restore: locks the volumes, hands them
+// over to the target node, or unlocks them after an abort. `manager/transfer` copies the files. A "copy" is the record
+// of a volume on one node (`LocalVolume`).
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
@@ -28,8 +31,6 @@ import { isDownOrRemoved, listSourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
-// Updates the `localVolumes` records at each step of moving volumes from one node to another.
-
 /** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
 export type ObstaclesOn = (
   env: Env,
@@ -58,7 +59,7 @@ export function mustNotBeMoving(view: View, name: string): void {
     )
 }
 
-/** Lists the newest task of each replica that should run on these copies, whether it does or not. */
+/** Lists the newest task of each replica that should be running on these copies, whether or not the task is running. */
 function listTasksOfCopies(view: View, copies: readonly LocalVolume[]): readonly Task[] {
   const tasks = copies.flatMap((copy) =>
     view.tasks.by('localVolume', volumeKey(copy)).filter((task) => copy.users.includes(replicaName(task))),
@@ -171,8 +172,8 @@ export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
 }
 
 /**
- * Keeps tasks away from the target's volumes after an aborted move, until the target has put its own files back.
- * @param obstacle why the target cannot do that now.
+ * Keeps tasks away from the target node's volumes after an aborted move, until that node has put its own files back.
+ * @param obstacle why the node cannot do that now.
  */
 export function lockForUndo(tx: Tx, { id, volumes, to, placeholders }: VolumeMove, obstacle?: string): void {
   const lock: VolumeLock = { kind: 'undo', ownerId: id, target: to.hostname, ...(obstacle && { obstacle }) }

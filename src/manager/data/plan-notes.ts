@@ -1,3 +1,5 @@
+// Writes the notes about local data that a deployment's plan shows to the user, such as `db: the data in /var/lib/mysql
+// ties it to node-2`.
 import { isDeepStrictEqual } from 'node:util'
 import { listRequiredNodes } from '../../model/placement/constraint.js'
 import {
@@ -15,7 +17,12 @@ import { countNeededCopies, wantsOneCopy } from './locations.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
 
-/** A fact about the data of the service `name`. */
+/**
+ * A fact about the data of the service `name`.
+ * - `tie`: its data ties the service, or each replica, to a node.
+ * - `overlap`: during a start-first update, two tasks write to the same data.
+ * - `loose`: it mounts a host path that `writer` writes to, but may run on another node.
+ */
 type Note = { readonly name: string | undefined } & (
   | {
       readonly kind: 'tie'
@@ -28,8 +35,8 @@ type Note = { readonly name: string | undefined } & (
 )
 
 /**
- * Returns notes for a deployment plan that say which mounts tie each service to a node. Leaves out
- * those that already hold for the deployed services, and those about nodes if the swarm has only one.
+ * Returns the notes for a deployment's plan. Leaves out the notes that already apply to the deployed services, and, in
+ * a swarm of one node, those about placement.
  */
 export function listVolumeNotes(
   view: View,

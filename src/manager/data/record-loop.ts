@@ -14,7 +14,11 @@ import { settleLeftMounts } from './services.js'
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
 const tasksPerBatch = 10
 
-/** Tracks which nodes hold which local volumes (`localVolumes`), and stops tasks whose volume is being moved. */
+/**
+ * The control loop that maintains the table `localVolumes`, which says which node holds each replica's data. It records
+ * a task's volumes when the task starts (see `record-task.ts`), and stops tasks whose volume is locked for a move, a
+ * restore or a backup.
+ */
 export const createLocalDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
   /** IDs of the tasks to record. */
   const dirty = newQueue()
@@ -22,7 +26,10 @@ export const createLocalDataLoop: LoopFactory = ({ store, newQueue, readEach }) 
   const dirtyTasks = new Map<string, Task>()
   /** IDs of the volume records that may no longer be used by any task. */
   const released = newQueue()
-  /** IDs of the services that may have declared recorded data as scratch, or left it. */
+  /**
+   * IDs of the services whose records may be obsolete, because the service now declares a mount as scratch
+   * (disposable), or has given its data up with `--leave-data`.
+   */
   const services = newQueue()
 
   function mark(tasks: readonly Task[]): void {

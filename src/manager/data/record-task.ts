@@ -1,3 +1,6 @@
+// Records in the table `localVolumes` that a task's replica has data on the task's node, so that the replica's later
+// tasks return there. This happens when the task starts, not when it is scheduled, because the node may still reject
+// it. Each record is a "copy": one volume on one node.
 import { isDeepStrictEqual } from 'node:util'
 import {
   isChosen,
@@ -44,7 +47,7 @@ import {
 } from './mounts.js'
 import { isDropped } from './services.js'
 
-/** The store records which node holds each local volume. This limits the records of volumes that nothing mounts. */
+/** The maximum number of records to keep for volumes that no service or task mounts. */
 export const maxUnusedRecords = 10_000
 /** A volume's record lists the task slots that use it. This limits how many slots of removed services stay listed. */
 export const maxRemovedReplicas = 100
@@ -117,8 +120,9 @@ function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): voi
   )
   if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
 
-  // The marker of an old or found copy does not describe what this task uses, so drop it. The node reports a new one,
-  // unless it cannot see the path, or was lost before the task started.
+  // If the copy was outdated, or only found by a search, its recorded marker (the directory's ID and time) does not
+  // describe what this task uses, so drop the marker. The node reports a new one, unless it cannot see the path, or was
+  // lost before the task started.
   const wasInUse = known !== undefined && isChosen(known)
   const wasImported = hasStarted(task) && task.status.data?.localMounts === undefined
   const patch = { users, mountedBy, ...inUse }
@@ -152,7 +156,8 @@ function mergeMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount
   )
   if (recorded === undefined) return [...copy.mountedBy, current]
 
-  // A dropped mount stays as it was, so that the status keeps reporting it. A writable one stays writable.
+  // Keep the record of a mount that an update has dropped, so that the status keeps reporting the lost data. Also keep
+  // a writable mount recorded as writable.
   const isKept = isDropped(view, copy, recorded) || (recorded.target === target && !recorded.isReadOnly)
   const updated = isKept ? { ...recorded, serviceId } : current
   return copy.mountedBy.map((other) => (other === recorded ? updated : other))
@@ -175,7 +180,7 @@ export function redeclare(tx: Tx, task: Task): void {
   tx.update('tasks', id, { data: { expected: wanted, isRecorded: undefined } })
 }
 
-/** Takes a service out of the records of the mounts that it declares as scratch. */
+/** Removes a service from the records of the mounts that its labels now declare as scratch (disposable). */
 export function releaseScratch(tx: Tx, service: Service): void {
   const { spec } = service
   for (const copy of tx.localVolumes.by('service', spec.Name)) {

@@ -1,3 +1,6 @@
+// The record of a volume's location (a "copy", see `LocalVolume`) outlives its services, so that a redeployed stack
+// finds its data. This loop deletes the record once the data is gone too. A new service can then start empty instead of
+// waiting for that data.
 import { SwarmError } from '../../model/errors.js'
 import { listTaskMounts, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Task } from '../../model/objects.js'
@@ -10,8 +13,8 @@ import { listCopies, isAbandoned, wasPruned } from './copies.js'
 const backoff = { firstMs: 500, maxMs: 10_000 }
 
 /**
- * Deletes the record of a copy once the user has removed both its services and its volume or node. A prune can bypass
- * Skep, so the loop asks the node when a new task waits for the volume.
+ * Deletes a copy's record once the user has removed its services, and also its volume or its node. Skep does not see a
+ * prune on the node, so the loop asks the node whenever a new task waits for the volume.
  */
 export function createDataReleaseLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
@@ -55,7 +58,7 @@ export function createDataReleaseLoop(inspect: InspectData): LoopFactory {
   }
 }
 
-/** Whether the scheduler or a node holds the task back for its data. */
+/** Whether the task cannot start because of its data, according to the scheduler or its node. */
 function isWaiting(task: Task): boolean {
   return isActiveTask(task) && (task.status.dataWait ?? task.status.data?.fault) !== undefined
 }

@@ -1,3 +1,6 @@
+// A volume may exist before Skep has ever used it, for example from `docker compose up`. So before a task with an
+// unknown volume is scheduled, this loop asks the nodes whether they have that volume, and the task then starts on the
+// existing files. A "copy" is the record of a volume on one node (`LocalVolume`).
 import { isDeepStrictEqual } from 'node:util'
 import { inTime } from '../../env/deadline.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
@@ -124,7 +127,10 @@ export function createDataSearchLoop(inspect: InspectData): LoopFactory {
   }
 }
 
-/** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
+/**
+ * Lists a task's unknown volumes, with the nodes to ask. Asks only nodes that meet the task's placement constraints,
+ * because a compromised node could otherwise attract any task by claiming to have its volume.
+ */
 function planQuestions(view: View, task: Task): readonly Question[] {
   if (task.nodeId !== undefined) return []
   const unknown = findDataLocations(view, task).filter((location) => location.isUnknown)
@@ -169,7 +175,9 @@ function forgetVanishedCopies(
   }
 }
 
-/** Records whether each old copy still has files. If a prune has deleted them, a task can start empty on that node. */
+/**
+ * Records whether each outdated copy still has files. If a prune has deleted them, a task can start empty on that node.
+ */
 function updateOldCopies(tx: Tx, volume: VolumeName, responses: readonly SearchResponse[]): void {
   for (const copy of listCopies(tx, volume)) {
     if (isCurrent(copy)) continue

@@ -1,3 +1,5 @@
+// Asks nodes whether they have a local volume or host path, and interprets their responses. A "copy" is the record of a
+// volume on one node (`LocalVolume`). An "old" copy holds outdated files that its replicas have left behind.
 import { mapLimit } from '../../env/map-limit.js'
 import { mayHaveData, type DataFacts } from '../../model/volumes/data-check.js'
 import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
@@ -22,12 +24,12 @@ export interface Question {
   readonly nodes: readonly Node[]
 }
 
-/** Whether a search waits for a node that has not responded. A user who drains the node gives up on it. */
+/** Whether a search should wait for a node that has not responded. A user can end that wait by draining the node. */
 export function mayRespond({ status, spec }: Node): boolean {
   return status.state !== 'down' && spec.Availability !== 'drain'
 }
 
-/** Asks each node once. Returns the responses by `volumeKey`. */
+/** Sends each node one request with all the volumes to ask it about. Returns the responses by `volumeKey`. */
 export async function askNodes(
   inspect: InspectData,
   questions: readonly Question[],

@@ -1,3 +1,6 @@
+// Answers, per service, which of its mounts hold data, and which data an update has "dropped" by no longer mounting it.
+// Also remembers the mounts of removed services, so that a later deployment can be checked against their data. A "copy"
+// is the record of a volume on one node (`LocalVolume`).
 import { isNamedAfter } from '../../model/access/access.js'
 import {
   getDataId,
@@ -90,8 +93,8 @@ function usesWithoutRecord(view: View, task: Task, { Source }: Mount): boolean {
 }
 
 /**
- * Whether an update has taken the data of a recorded mount away from its service. That can happen through Docker's API,
- * which cannot ask the user first.
+ * Whether an update has dropped a recorded mount, so that the service no longer sees that data. `skep deploy` asks the
+ * user first, but an update through Docker's API cannot.
  */
 export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount): boolean {
   const service = findReplicaService(view, recorded.serviceName)
@@ -118,7 +121,10 @@ export function listDroppedMounts(view: View, copy: LocalVolume): readonly Recor
   return copy.mountedBy.filter((mount) => isDropped(view, copy, mount))
 }
 
-/** Accepts that services go on without the data of these dropped mounts. A rollback finds it again. */
+/**
+ * Removes these dropped mounts from a copy's record, so that their services continue without the data. No files are
+ * deleted, so a rollback finds the data again.
+ */
 export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
   const { users, mountedBy } = removeMounts(copy, mounts)
   // A replica may still mount the volume at another path, or another directory of it.
@@ -129,7 +135,10 @@ export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly Recorded
   return tx.update('localVolumes', copy.id, { users: staying, mountedBy })
 }
 
-/** Carries out `--leave-data`. @param names the mounts that the user gives up, each from `mountName`. */
+/**
+ * Begins `--leave-data`: marks the dropped mounts as given up. `settleLeftMounts` completes it.
+ * @param names the mounts that the user gives up, in the format of `mountName`.
+ */
 export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
   if (names.length === 0) return
   for (const copy of tx.localVolumes.list()) {
@@ -181,7 +190,10 @@ export function rememberService(tx: Tx, service: Service): void {
   tx.create('removedServices', { id, spec: pickDataFields(service.spec), unrecordedTargets })
 }
 
-/** Whether the service mounts an external volume that is named like one of its stack's. A removal must not delete it. */
+/**
+ * Whether the service mounts an external volume whose name looks like that of one of its stack's own volumes. The
+ * service must then be remembered, so that removing the stack's volumes spares this one.
+ */
 function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
   const stack = getStackName({ spec })
   if (stack === undefined || isOneOff(spec)) return false
@@ -198,7 +210,10 @@ function listRemainingData(view: View, { spec, unrecordedTargets }: RemovedServi
   return collectStoredData(view, { spec }, (mount) => unrecordedTargets.includes(getMountTarget(mount)))
 }
 
-/** @param hasData decides for the mounts that `localVolumes` has no record of. */
+/**
+ * Lists a service's mounts that hold data.
+ * @param hasData decides for the mounts that `localVolumes` has no record of.
+ */
 function collectStoredData(
   view: View,
   service: Pick<Service, 'spec'> & { readonly id?: string },
@@ -227,7 +242,10 @@ function collectStoredData(
   return stored
 }
 
-/** Keeps only what decides which data a service uses, and with which image. The environment may hold passwords. */
+/**
+ * Reduces a spec to the fields that say which data a service uses, and with which image. The rest is left out, because
+ * the environment may hold passwords.
+ */
 function pickDataFields({
   Name,
   Labels = {},

@@ -1,4 +1,5 @@
-// Puts a `DataWait` into words. A task's error and the remedies of `skep status` both come from `describeWait`.
+// Explains to users why a task waits for its local data (`DataWait`), and what they can do about it. Both the task's
+// error and the remedies in `skep status` come from `describeWait`. A "copy" is a volume's files on one node.
 import { fullVisibility, foreignService } from '../../model/access/visibility.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
 import { describeLock } from '../../model/volumes/lock.js'
@@ -15,7 +16,7 @@ export interface DataRemedy {
   /** An imperative in lower case, such as `bring the node back`. */
   readonly goal: string
   readonly command?: Argv
-  /** Set if the user must put a node in the place of the command's `NODE`. */
+  /** Set if the command contains the placeholder `NODE`, which the user must replace. */
   readonly needsNode?: boolean
 }
 

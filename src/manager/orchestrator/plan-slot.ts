@@ -214,7 +214,7 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
   return takeOverFromIdle(candidate, current, view)
 }
 
-/** Whether a task with the newest release of a deployed stack's service has begun to start, and has not ended. */
+/** Whether a task from `skep deploy` has the newest release, has begun to start, and has not ended. */
 function isStarting(task: Task, service: Release): boolean {
   const hasBegun = task.status.state >= TaskState.Starting && !isDead(task)
   return hasBegun && isMonitored(task) && task.specVersion === service.specVersion

@@ -35,8 +35,8 @@ export function createAcknowledgementLoop(manager: ProblemSource): LoopFactory {
 function deleteObsolete(tx: Tx, manager: ProblemSource): void {
   const cluster = getCluster(tx)
   if (cluster?.acknowledgements === undefined) return
-  // `failedInit` marks a volume that a failed first start may have left half written. Only a person can tell that the
-  // data is complete, so an acknowledgement removes the mark permanently.
+  // `failedInit` marks a volume that a database's failed first start may have left half written. Only a person can tell
+  // whether the data is complete, so acknowledging that problem removes the mark permanently.
   for (const copy of tx.localVolumes.unsorted())
     if (copy.failedInit && cluster.acknowledgements.some(({ id }) => id === failedInitId(copy)))
       tx.update('localVolumes', copy.id, { failedInit: undefined })

@@ -1,3 +1,6 @@
+// Finds the problems with local volumes that `skep status` shows, such as data that a service no longer mounts or whose
+// node is down, and suggests remedies. A "copy" is the record of a volume on one node (`LocalVolume`). "Scratch" files
+// are those that a label declares disposable.
 import { backupLabel } from '../../model/backups/backups.js'
 import { replacementId } from '../../model/volumes/data-check.js'
 import { readValidLabel } from '../../model/labels/index.js'
@@ -47,7 +50,7 @@ import {
   type Warning,
 } from './problem.js'
 
-/** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
+/** Finds the data that a service no longer mounts since an update, for example because a volume was renamed. */
 export function findDroppedDataProblems(view: View, services: readonly Service[]): readonly Problem[] {
   const names = new Set(services.map(({ spec }) => spec.Name.toLowerCase()))
   const copies = view.localVolumes
@@ -85,7 +88,7 @@ export function findDroppedDataProblems(view: View, services: readonly Service[]
   )
 }
 
-/** Finds the anonymous volumes with data that a service's replica has started without. */
+/** Finds the anonymous volumes that hold data, but that the service's replica has left behind when it restarted. */
 export function findLeftVolumeProblems(view: View, service: Service): readonly Problem[] {
   const { Name: name } = service.spec
   const problems: Problem[] = []
@@ -123,7 +126,10 @@ export function findLeftVolumeProblems(view: View, service: Service): readonly P
   return problems
 }
 
-/** Quotes a part of `--mount`, which the docker CLI reads as CSV. An image chooses the path of its `VOLUME`. */
+/**
+ * Quotes a field of `--mount`, which the docker CLI parses as CSV. The path comes from an image's `VOLUME`, so it may
+ * contain any character.
+ */
 function csvField(text: string): string {
   return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
@@ -201,8 +207,9 @@ function mayMountLocally(service: Service): boolean {
 const replacedNoteMs = 24 * 3600_000
 
 /**
- * Warns of tasks that have started on a directory whose contents somebody has replaced, so that Skep's marker is gone.
- * A user's restore looks the same, so this is only a warning.
+ * Warns of tasks that have started on a directory whose contents somebody has replaced. Skep notices that because the
+ * ID that it wrote onto the directory (the marker) is gone. A user's deliberate restore looks the same, so this is only
+ * a warning.
  */
 export function findReplacedDataWarnings(
   { view, nowMs }: ProblemFacts,
@@ -227,8 +234,8 @@ export function findReplacedDataWarnings(
 }
 
 /**
- * Finds the data of a service without tasks that is gone, or is on a dead or removed node. A service with tasks needs
- * no such check, because its waiting task reports the loss.
+ * For a service without tasks, finds data that is gone, or is on a node that is down or removed. A service with tasks
+ * needs no such check, because its waiting task reports the loss.
  */
 export function findUnreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
   const { Name: name } = spec
@@ -357,7 +364,8 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
     )
     .map(({ volume }) => volume)
   const spec = findDeclaringSpec(view, task)
-  // `all` does not count, because `skep deploy` adds it by itself.
+  // Do not suggest scratch for a path that the user backs up or has named in `skep.data`. The value `all` does not
+  // count, because `skep deploy` adds it automatically.
   const declared = readValidLabel(spec.Labels, 'skep.data') ?? []
   if (spec.Labels?.[backupLabel] !== undefined || mounts.some(({ target }) => declared.includes(target)))
     return []
@@ -436,7 +444,8 @@ export function moveProblems(view: View): readonly Problem[] {
       id: problemId('move', id, isStuck ? 'stuck' : state),
       kind: isStuck ? 'move-stuck' : 'move-failed',
       services,
-      // A stuck move may keep its tasks stopped, so it needs a step of its own.
+      // A stuck move is not attributed to the down node. The move may keep its tasks stopped, so the user must see its
+      // own remedies.
       ...(!isStuck && lost && blameDownNode(view, [lost.nodeId])),
     } as const
     const outcome = `${isStuck ? 'is stuck' : 'failed'}: ${error}`

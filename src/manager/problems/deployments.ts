@@ -1,3 +1,6 @@
+// Reports a running or failed deployment as one problem in `skep status`. That problem replaces the problems of the
+// service that has failed (the "culprit") and of the services that wait for it. Its remedies say whether to retry or to
+// roll back. A release is one version of a service's spec.
 import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
@@ -29,7 +32,7 @@ const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
   problem.kind === kind && problem.services.some((name) => names.includes(name))
 
-/** Adds the problem of a deployment that is not done to `problems`, and removes those that only follow from it. */
+/** Adds the problem of an unfinished or failed deployment to `problems`, and removes the problems that it explains. */
 export function withDeployment(
   facts: ProblemFacts,
   deployment: Attempted,
@@ -82,7 +85,8 @@ function withFailedDeployment(
   }
 
   const culpritProblem = problems.find((problem) => isAbout(problem, 'service', [culpritName]))
-  // Only the leader's check knows whether a site works again.
+  // A site that has failed its HTTP check may have no service problem. It counts as failing until the leader's check
+  // marks the deployment as repaired.
   const isFailedSite = cause.kind === 'site' && culprit !== undefined
   const stillFails = attempt.state === 'failed' && (culpritProblem !== undefined || isFailedSite)
   const held = services.filter((service) => service !== culprit && isOnlyHeld(facts, service))
@@ -99,7 +103,8 @@ function withFailedDeployment(
 
   const names = [culpritName, ...held.map(getName)]
   const problem: Problem = {
-    // An acknowledgement must not hide that the culprit has lost more replicas.
+    // The ID includes that of the culprit's problem, so that an acknowledgement ends if the culprit loses more
+    // replicas.
     id: problemId('deployment', id, attempt.startedAtMs, culpritProblem?.id),
     topic: problemId('deployment', stack),
     kind: 'deployment',
@@ -127,7 +132,7 @@ function assessRollback(
   const previousRelease = judgeReturn(facts, culprit)
   const hasCulpritReturned = previousRelease === 'works'
   const risk = findRollbackRisk(facts.view, deployment)
-  // A rollback repairs neither data, nor a service whose previous release has just failed too.
+  // A rollback cannot repair half-initialized data, nor a service whose previous release has just failed too.
   const isFutile = previousRelease === 'fails' || cause.kind === 'half-initialized'
   const rollback = isFutile ? [] : suggestRollback(facts, deployment, hasCulpritReturned, risk)
   return { rollback, isRisky: risk !== undefined, hasCulpritReturned }
@@ -210,7 +215,7 @@ function matchesDeployment(view: View, deployment: Deployment): boolean {
   )
 }
 
-/** Says in one sentence what harm a rollback of the stack may do. Skep's own rollbacks avoid the same. */
+/** Says in one sentence what harm a rollback of the stack may do. Automatic rollbacks avoid the same risks. */
 function findRollbackRisk(view: View, deployment: Attempted): string | undefined {
   const { services: oldSpecs = [] } = findLastGoodDeployment(view, deployment) ?? {}
   for (const service of listDeployedServices(view, deployment)) {
@@ -244,11 +249,11 @@ function suggestRollback(
   if (good === undefined || matchesDeployment(view, good)) return []
   // The command must name each volume that the old specs no longer mount.
   const dropped = listDroppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
-  // A service that has returned by itself has dropped its new volumes already.
+  // A service that was rolled back automatically has already stopped mounting its new volumes, so add those too.
   const left = deployment.services.flatMap((spec) => listReturningMounts(view, spec))
   const volumes = new Set([...dropped.map(({ name }) => name), ...left])
   const flags = [...volumes].map((name) => ({ '--leave-data': name }))
-  // The plain command would repeat a failed rollback.
+  // If the failed deployment was itself a rollback, name the target, because plain `skep rollback` would repeat it.
   const to = attempt.isRollback && String(good.number)
   const rest = flags.length === 0 ? '' : ', and its new volumes stay on their nodes'
   let goal = hasCulpritReturned ? 'Or return the rest of the stack' : 'Roll the stack back'
@@ -258,7 +263,8 @@ function suggestRollback(
 }
 
 /**
- * Returns the remedies for the failed service, without its own rollback or restart, which would not resume the stack.
+ * Returns the remedies for the failed service, except rolling back or restarting only that service, which would not
+ * resume the stack's deployment.
  */
 function suggestCauseRemedies(ofCulprit: Problem | undefined): readonly Remedy[] {
   const changesIt = ({ command = [] }: Remedy) => ['rollback', 'update'].some((verb) => command[2] === verb)

@@ -1,3 +1,5 @@
+// Reports problems with the WireGuard encryption of the traffic between nodes. The swarm label `skep.encrypt` turns it
+// on or off, and the switch proceeds in phases that all nodes must confirm.
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
@@ -15,12 +17,14 @@ import { nodeArgument } from '../policy/node-argument.js'
 import { examine } from './node-conditions.js'
 import { problemId, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
-/** How long a phase of the switch may take before it is a problem. A lost handshake is repeated after 5 s. */
+/** How long a phase of the switch may take before it is a problem. WireGuard retries a lost handshake after 5 s. */
 const slowPhaseMs = 20_000
 
 export const encryptCommand = argv('skep label', 'skep.encrypt=on')
 
-/** Finds what keeps the swarm from following the label `skep.encrypt`, and warns of clear text on the internet. */
+/**
+ * Finds the nodes that lack WireGuard or hold up the switch, and warns of unencrypted traffic between public addresses.
+ */
 export function findEncryptionProblems({ view, nowMs }: ProblemFacts): Findings {
   const cluster = getCluster(view)
   if (cluster === undefined) return {}
@@ -49,7 +53,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
   const [node, ...others] = listAwaitedNodes(view, phase)
   if (node === undefined) return undefined
   const isTurningOn = phase === 'preparing-on' || phase === 'switching-on'
-  // The leader is about to end a preparation that the label has cancelled.
+  // The user has changed the label back, so the leader is about to cancel this switch.
   if (isPreparing(phase) && isTurningOn !== wantsEncryption(cluster)) return undefined
   let state = isTurningOn ? 'traffic between nodes is not encrypted yet' : 'encryption is not off yet'
   if (phase === 'on') state = 'unencrypted traffic may still be accepted'

@@ -47,7 +47,7 @@ export interface ProblemScope {
 type AcknowledgedProblem = Problem & { readonly acknowledgedAtMs: number }
 
 export interface Problems {
-  /** Nobody has to act if this is empty. */
+  /** The problems that no user has acknowledged. If this is empty, nobody needs to act. */
   readonly open: readonly Problem[]
   readonly acknowledged: readonly AcknowledgedProblem[]
   readonly warnings: readonly Warning[]
@@ -175,7 +175,10 @@ function sortCausesFirst(view: View, problems: readonly Problem[]): readonly Pro
   return ranked.map(({ problem }) => problem)
 }
 
-/** Unblocks each problem whose cause is acknowledged or out of scope, so that the user sees its own remedies. */
+/**
+ * Removes `blockedBy` from each problem whose cause is acknowledged or out of scope, so that the user sees the
+ * problem's own remedies.
+ */
 function dropAbsentCauses(open: readonly Problem[]): readonly Problem[] {
   const ids = new Set(open.map(({ id }) => id))
   return open.map((problem) => {

@@ -3,6 +3,7 @@ import { argv } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Problem } from './problem.js'
 
+/** Reports a run of `skep keys rotate` that has begun but not finished, for example because it was interrupted. */
 export function findKeyProblems(view: View): readonly Problem[] {
   const rotation = getCluster(view)?.keyRotation
   if (rotation === undefined || rotation.step === 'finish') return []

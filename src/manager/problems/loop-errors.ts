@@ -1,3 +1,5 @@
+// When a control loop keeps throwing on one object, it retries that object and continues with the others. This file
+// reports such errors in `skep status`, because they are bugs that would otherwise show only in the log.
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { LoopError } from '../../model/problems/loop-errors.js'
 import { getHostname, type Node } from '../../model/objects.js'
@@ -6,7 +8,7 @@ import { findSubject } from '../loop/subject.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { problemId, type Problem, type ProblemFacts } from './problem.js'
 
-/** Finds the objects whose work keeps throwing, on the leader or on a node. */
+/** Finds the objects on which a control loop keeps failing, on the leader or on a node. */
 export function findLoopProblems(facts: ProblemFacts): readonly Problem[] {
   const { view } = facts
   const problems: Problem[] = []
@@ -31,7 +33,8 @@ export function loopProblem(
   const seesAll = view === wholeView
   if (subject === undefined && key !== wholeCluster && !seesAll) return []
   const { name = key === wholeCluster ? 'the whole swarm' : key, service } = subject ?? {}
-  // A node must not fail the deployments of services that it does not run.
+  // Attribute a node's error to a service only if the node has a task of that service. Otherwise any node could make
+  // the deployment of any service fail.
   const isAffected =
     service !== undefined &&
     (node === undefined || view.tasks.by('node', node.id).some(({ serviceId }) => serviceId === service.id))
@@ -41,7 +44,7 @@ export function loopProblem(
     {
       id: problemId('internal-error', node?.id, loop, key),
       kind: 'internal-error',
-      // An unexpected error may quote anything, also of other stacks.
+      // The error's text may mention other stacks, so only a user who may see all stacks gets it.
       text: `${name} causes an internal error (${where})${seesAll ? `: ${error}` : ''}`,
       remedies: [
         { text: 'Skep keeps retrying. If the error began with a change, undo that change.' },

@@ -8,7 +8,10 @@ import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { problemId, type Remedy, type Findings, type Problem, type Warning } from './problem.js'
 
-/** Reports what `skep doctor`'s background checks have found on the nodes, if it affects a service. */
+/**
+ * Each node runs some of the checks of `skep doctor` in the background, and reports what it finds as conditions. This
+ * reports the conditions that affect a service: faults as problems, and risks as warnings.
+ */
 export function findNodeConditions(view: View): Findings {
   const problems: Problem[] = []
   const risks: { text: string; node: Node; services: readonly string[] }[] = []
@@ -51,6 +54,7 @@ function describeFault(
 const prefixWithNodes = (text: string, nodes: readonly Node[]) =>
   `on ${nodes.map(getHostname).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
+/** The general remedy for trouble on a node: run `skep doctor`. */
 export const examine: Remedy = {
   text: 'Examine the nodes, and do what the result says.',
   command: argv('skep doctor --all'),
@@ -64,7 +68,10 @@ const suggestPortRemedies = (host: string, service: string): readonly Remedy[] =
   },
 ]
 
-/** Returns the sorted names of the services in a condition's scope. */
+/**
+ * Returns the sorted names of the services that a condition affects. A condition can be limited to one port, to one
+ * network, or to tasks with certain resource limits.
+ */
 function listAffectedServices(
   view: View,
   { id }: Node,

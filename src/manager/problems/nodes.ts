@@ -1,3 +1,5 @@
+// Finds the problems of nodes that `skep status` shows, with their remedies: a missing leader, nodes that are down or
+// short of disk space, and broken overlay networks. A node's "data path" is its ability to carry overlay traffic.
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { isOnDataPath, tunnelPort } from '../../model/networks/data-path.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
@@ -56,7 +58,10 @@ export function listSilentManagers({ view, managerStatus }: ProblemFacts): reado
     .sort()
 }
 
-/** Finds dead and full nodes. A disconnected node is not among them, because it returns or goes down by itself. */
+/**
+ * Finds the nodes that are down or short of disk space, and the unreachable managers. A disconnected worker is not
+ * reported, because it soon either reconnects or is marked as down.
+ */
 export function findNodeProblems(facts: ProblemFacts): readonly Problem[] {
   return facts.view.nodes.unsorted().flatMap((node) => findNodeProblem(facts, node) ?? [])
 }
@@ -125,7 +130,7 @@ export function findSimulatedNodeProblems(view: View): readonly Problem[] {
     }))
 }
 
-/** Finds the nodes whose data plane is broken. A node that is down has a problem of its own, which explains the rest. */
+/** Finds the nodes whose overlay networking is broken. Skips the nodes that are down, which are reported as such. */
 export function findNetworkProblems(facts: ProblemFacts): readonly Problem[] {
   const nodes = facts.view.nodes.unsorted()
   const lostLinks = new Map(findSuspects(nodes, facts.nowMs).map(({ node, links }) => [node, links]))
@@ -181,7 +186,7 @@ function describeLostLinks(node: Node, links: readonly LostLink[]): readonly str
   return links.map(({ from, text }) => `on ${getHostname(from)}, ${text}`)
 }
 
-/** Explains a lost link at which a node is behind NAT. */
+/** Returns the remedies for a lost link between two nodes, if at least one of them is behind NAT. */
 function suggestNatRemedies(view: View, [link]: readonly LostLink[]): readonly Remedy[] {
   const ends = link === undefined ? [] : [link.from, link.to]
   const [first, second] = ends.filter(isHiddenByNat).map((node) => nodeArgument(view, node))
@@ -201,7 +206,10 @@ function suggestNatRemedies(view: View, [link]: readonly LostLink[]): readonly R
   ]
 }
 
-/** Names the services that have a task in an overlay network on the node. A proxy there affects all sites. */
+/**
+ * Names the services that have a task with an overlay network on the node. If the HTTP proxy runs there, that includes
+ * all services behind the proxy (sites).
+ */
 function listOverlayServices({ view, wholeView = view }: ProblemFacts, { id }: Node): readonly string[] {
   const tasks = wholeView.tasks
     .by('node', id)
@@ -261,7 +269,7 @@ const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witnes
 function suggestDownNodeRemedies(view: View, node: Node): readonly Remedy[] {
   const name = nodeArgument(view, node)
   if (hasRejoined(view, node)) {
-    // `skep host rm` would take the new node's host for that of the old one.
+    // Suggest `docker node`, because `skep host rm` would act on the host, which now belongs to the new node.
     const [step, verb] = isManager(node)
       ? ['Demote the old one, and then remove it', 'demote']
       : ['Remove the old one', 'rm']
@@ -274,7 +282,8 @@ function suggestDownNodeRemedies(view: View, node: Node): readonly Remedy[] {
       { text: 'If it will not return, remove it.', command: argv('docker node rm', name) },
     ]
   const start = { text: `Start ${name}, its engine and its skepd.` }
-  // The last manager cannot be removed. It is down while its engine is stopped.
+  // The last manager cannot be removed. It can still report this problem, because it counts as down while only its
+  // container engine is stopped.
   if (isManager(node) && view.nodes.unsorted().filter(isManager).length === 1) return [start]
   return [start, ...suggestRemoval(view, node)]
 }

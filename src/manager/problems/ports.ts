@@ -1,3 +1,5 @@
+// Reports services whose container does not listen on the port that receives their traffic. A common cause is a wrong
+// target port, or an application that listens only on localhost.
 import type { Service } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import { isSite } from '../../model/services/sites.js'
@@ -12,7 +14,10 @@ import type { View } from '../../store/schema.js'
 import { explainWaiting } from '../orchestrator/index.js'
 import { problemId, type Remedy, type Problem, type Warning } from './problem.js'
 
-/** @param setting the setting in which the user specifies the port, from `namePortSetting`. */
+/**
+ * The remedies for a container that listens on the wrong port or address.
+ * @param setting the setting in which the user specifies the port, from `namePortSetting`.
+ */
 export const suggestPortRemedies = (setting: string): readonly Remedy[] => [
   { text: `Put the port of the application into ${setting}. It must listen on 0.0.0.0, not on localhost.` },
   { text: 'If it only starts slowly, give it a health check.' },

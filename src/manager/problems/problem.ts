@@ -1,3 +1,5 @@
+// The types behind `skep status`. Any manager can compute the problems on demand from the store (see `index.ts`), so
+// problems are not stored. Each problem comes with remedies that tell the user what to do.
 import { createHash } from 'node:crypto'
 import type { Node, Service } from '../../model/objects.js'
 import type { ProblemKind } from '../../model/problems/problem-kinds.js'
@@ -78,7 +80,11 @@ export function buildLeaderFacts(
   }
 }
 
-/** Returns a problem's ID. @param occurrence the values that change if the problem goes away and returns. */
+/**
+ * Returns a problem's ID, which users acknowledge to silence the problem.
+ * @param occurrence the values that identify the problem. They should change if the problem goes away and returns, so
+ *   that an old acknowledgement does not silence the recurrence.
+ */
 export function problemId(...occurrence: readonly (string | number | undefined)[]): string {
   return createHash('sha256').update(JSON.stringify(occurrence)).digest('hex').slice(0, 10)
 }

@@ -1,3 +1,5 @@
+// Finds the problems of a service that `skep status` shows, such as replicas that fail or cannot be scheduled, and
+// chooses remedies that fit the cause.
 import { groupBy } from '../../env/group-by.js'
 import { formatDuration, second } from '../../model/text/duration.js'
 import type { Service, Task } from '../../model/objects.js'
@@ -60,7 +62,10 @@ export function findServiceProblems(facts: ProblemFacts, service: Service): read
   return problems
 }
 
-/** Whether each missing replica is stopped or paused for a backup, or starts after it. Those steps have time limits. */
+/**
+ * Whether each missing replica is stopped or paused for a backup, or is starting again after one. That is no problem,
+ * because these steps of a backup have time limits.
+ */
 function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): boolean {
   const facts = collectSlotFacts(view, service, nowMs)
   const isHalted = (task: Task) => {
@@ -80,7 +85,10 @@ const awaitsRun = ({ cron }: Service) => cron !== undefined && cron.run === unde
 /** Docker's default stop grace period. A stop that takes no longer needs no mention. */
 const usualStopNanos = 10 * second
 
-/** Finds the containers of removed services that may run on for a while, because no list of services shows them. */
+/**
+ * Warns of removed services whose containers are still within a long stop grace period. No list of services shows these
+ * containers any longer.
+ */
 export function findStoppingWarnings(view: View): readonly Warning[] {
   const getGracePeriod = ({ spec }: Task) => spec.ContainerSpec?.StopGracePeriod ?? 0
   const lingering = view.tasks
@@ -109,7 +117,8 @@ function describeUnsettled(facts: ProblemFacts, service: Service, current: Servi
   const dataReason = isPending ? describeDataWait(facts.view, active) : undefined
   const slots = listSlotStates(facts.view, collectSlotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
-  // A crash loop is one problem, whether or not its task runs at the moment.
+  // Leave crash-looping replicas out of the count in the problem's ID, so that the ID stays the same whether or not
+  // their tasks run at the moment.
   const steady = running - slots.filter(isRecovering).length
   const firstRemedy = JSON.stringify(dataRemedies?.[0])
   return {
@@ -135,7 +144,10 @@ function suggestDataRemedies(view: View, active: readonly Task[]): readonly Reme
   return undefined
 }
 
-/** Says why a task waits for a copy of its data. The task's error would also repeat the remedy. */
+/**
+ * Says why a task waits for its data. The task's own error is not used, because it also contains the remedies, which
+ * the problem lists separately.
+ */
 function describeDataWait(view: View, active: readonly Task[]): string | undefined {
   for (const task of active) {
     const { dataWait } = task.status
@@ -146,7 +158,10 @@ function describeDataWait(view: View, active: readonly Task[]): string | undefin
   return undefined
 }
 
-/** Lists the dead nodes that a service waits for, because one has its data, or no other meets its constraints. */
+/**
+ * Lists the down nodes that a service waits for: the node that has its data, or else the nodes that meet its
+ * constraints, if all of them are down.
+ */
 function listAwaitedNodes(view: View, service: Service, active: readonly Task[]): readonly string[] {
   for (const { status } of active) {
     const { dataWait } = status

@@ -1,9 +1,10 @@
+// Texts for the warnings about system images: the images that Skep runs for its own features, such as the HTTP proxy.
 import { type SystemImage } from '../../model/images/system-images.js'
 import { argv, inline, type Argv } from '../../model/text/shell.js'
 
-/** Updates the images that Skep runs for itself, such as the proxy. */
+/** The command that updates the system images. */
 export const updateCommand = argv('skep host upgrade --images')
 
-/** Says that a version of such an image has known vulnerabilities. */
+/** Says that a version of a system image has known vulnerabilities, and which command updates it. */
 export const unsafeText = ({ name, oldestSafe }: SystemImage, version: string, command: Argv) =>
   `${name} ${version}, which lacks the security fixes of ${oldestSafe}: run ${inline(command)}`

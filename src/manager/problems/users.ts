@@ -1,11 +1,13 @@
+// Warns in `skep status` when a user's credential for the swarm's API is about to expire.
 import type { User } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/text/shell.js'
 import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/schema.js'
 import type { ProblemFacts, Warning } from './problem.js'
 
+/** The warning begins at most this long before the credential expires. */
 const longestNoticeMs = 21 * 24 * 3600_000
-/** The part of its lifetime for which a short-lived credential causes a warning. */
+/** A short-lived credential causes the warning only during this last fraction of its lifetime. */
 const noticeFraction = 1 / 4
 
 export function renewalCommand({ id, role, stacks }: User): Argv {
@@ -18,7 +20,10 @@ export function renewalCommand({ id, role, stacks }: User): Argv {
   )
 }
 
-/** Finds the credentials that expire soon. After that, the refusal of the user's requests gives the reason. */
+/**
+ * Finds the credentials that expire soon. An expired credential needs no warning, because the error for each refused
+ * request gives the reason.
+ */
 export function findExpiryWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
   return view.users.unsorted().flatMap((user) => {
     const { id, createdAtMs, expiresAtMs } = user

@@ -4,8 +4,9 @@ import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/store.js'
 
 /**
- * Finds the tasks that are still meant to run, although their slot has a newer task. Spreading must not count them.
- * Otherwise an update drives each new task away from its predecessor's node, and all replicas can end on one node.
+ * Tracks the tasks that are being replaced: they are still meant to run, but their slot (replica) already has a newer
+ * task. Spreading must not count such a task. Otherwise an update would drive each new task away from its predecessor's
+ * node, and all replicas could end up on one node.
  */
 export class Replacements {
   readonly #view: View
@@ -16,12 +17,15 @@ export class Replacements {
     this.#view = view
   }
 
-  /** Whether the store counts another task of this task's slot on some node. */
+  /** Whether another task of this task's slot is assigned to a node, and still meant to run. */
   hasPredecessor(task: Task): boolean {
     return this.#listDesired(slotKey(task)).some((other) => other.id !== task.id && isPlaced(other))
   }
 
-  /** Call it for each task that needs a node. @returns whether `listReplaced` may have changed. */
+  /**
+   * Remembers the task's slot if the task has a predecessor. Call it for each task that needs a node.
+   * @returns whether `listReplaced` may have changed.
+   */
   note(task: Task): boolean {
     const key = slotKey(task)
     if (key === undefined || !this.hasPredecessor(task)) return false

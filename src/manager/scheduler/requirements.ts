@@ -1,3 +1,5 @@
+// Collects everything that the scheduler's filters and rankings need to know about a task, from the task's spec, its
+// service's labels and the state of the cluster.
 import { memoize } from '../../env/memoize.js'
 import { foreignService, getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
 import { listFeaturesOfLabels, type FeatureGate } from '../../model/cluster/cluster-version.js'
@@ -46,7 +48,7 @@ export interface Requirements {
   readonly generics: ReadonlyMap<string, number>
   readonly plugins: readonly RequiredPlugin[]
   readonly constraints: readonly Constraint[]
-  /** Explanations of the constraints that `skep deploy` has added. */
+  /** Explanations, for users, of the constraints that `skep deploy` has added to pin the service to a node. */
   readonly pins: readonly string[]
   /** The node must have one of these platforms. Empty allows all. */
   readonly platforms: readonly Platform[]
@@ -56,7 +58,7 @@ export interface Requirements {
   readonly overlay: 'none' | 'plain' | 'encrypted'
   /** Whether the task may run on a simulated node although the swarm has real ones. */
   readonly allowsSimulated: boolean
-  /** Such as `80/tcp`. */
+  /** The ports that the task publishes in host mode, such as `80/tcp`. */
   readonly hostPorts: readonly string[]
   /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
@@ -65,7 +67,10 @@ export interface Requirements {
   readonly isGlobal: boolean
   /** The IDs of the nodes that may take the task although they are short of disk space. Nearly always empty. */
   readonly allowedFullNodes: readonly string[]
-  /** The IDs of the nodes that the task avoids, because they are cut off from the others. Nearly always empty. */
+  /**
+   * The IDs of the nodes that the task avoids, because their overlay network cannot reach the other nodes. Nearly
+   * always empty.
+   */
   readonly cutOffNodes: readonly string[]
   /** Labels to spread over, such as `node.labels.dc`, outermost first. */
   readonly spreadOver: readonly string[]
@@ -81,9 +86,12 @@ export interface Requirements {
   /** Soft affinity rules. They never exclude a node, and only affect how the eligible nodes are ranked. */
   readonly preferredAffinity: readonly AffinityTarget[]
   readonly preferredAntiAffinity: readonly AffinityTarget[]
-  /** The IDs of nodes that have the wrong data for the task. */
+  /** The IDs of the nodes that have unrelated or outdated files under the name of one of the task's volumes. */
   readonly avoidedNodes?: ReadonlySet<string>
-  /** The IDs of the nodes that have the task's image or its scratch files. They win among equally spread nodes. */
+  /**
+   * The IDs of the nodes that already have the task's image, or its scratch files (such as a cache). These nodes win a
+   * tie between nodes that spread the service equally well.
+   */
   readonly preferredNodes: ReadonlySet<string> | undefined
   /** The task's cluster (CSI) volume mounts. The matching volumes are looked up in `volumes`. */
   readonly mounts: readonly ClusterMount[]
@@ -140,8 +148,9 @@ const underDiskPressure = memoize((nodes: readonly Node[]) =>
 )
 
 /**
- * Returns the nodes that may take the task despite their disk pressure. Disk pressure must not take a service down. So
- * a task may go to its data, and, if no node with free space is left for it, to a node that has run its service before.
+ * Returns the nodes that may take the task although their disk is almost full, because disk pressure must not take a
+ * service down. A task may always go to the node with its data. If no node with free space is left, the task may also
+ * go to a node that has run its service before.
  */
 function listAllowedFullNodes(
   task: Task,
@@ -185,7 +194,10 @@ function listCutOffNodes(
   return cutOff.filter((id) => !copies.some(({ nodeId }) => nodeId === id))
 }
 
-/** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
+/**
+ * Returns the nodes that already have the task's local image (see `findAwaitedImage`), and still run a task of the
+ * service with another image. An update prefers these nodes, because the task need not wait for a transfer there.
+ */
 function findPreparedNodes(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
   const image = view.localImages.get(localDigestOfTask(task))
   if (image === undefined || task.nodeId !== undefined) return undefined

@@ -1,3 +1,6 @@
+// The scheduler's control loop. It feeds store changes to the `Planner`, which makes all decisions in memory, and
+// writes the decisions to the store. The planner's state may lag behind the store, so each write checks its decision
+// again.
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
@@ -54,6 +57,9 @@ class Scheduler implements Loop {
     this.#unread = { nodes: store.view.nodes.unsorted(), tasks: store.view.tasks.unsorted() }
   }
 
+  /**
+   * Assigns a new task to a node in the transaction that creates the task, if possible. That saves a Raft log entry.
+   */
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     if (!awaitsScheduling(task) || this.#unread !== undefined) return task
     const waitsFor = getDependencyWait(tx.services.get(task.serviceId), task)
@@ -153,7 +159,8 @@ class Scheduler implements Loop {
     }
     const service = awaitsScheduling(task) ? this.#store.view.services.get(task.serviceId) : undefined
     const { errors } = this.#failed
-    // The planner must learn of a task's end also during its backoff, to free its resources.
+    // Not `errors.tryKey`, which skips a task during its backoff. The planner must still learn that such a task has
+    // ended, so that its resources become free.
     try {
       const waitsFor = getDependencyWait(service, task)
       if (waitsFor === undefined) this.#planner.setTask(task)
@@ -244,9 +251,12 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (candidate !== undefined) tx.update('tasks', candidate.id, { assignment: { insteadOf: task.id } })
 }
 
-/** Unblocks a task whose predecessor has ended. Assigns its cluster volumes, and refreshes its expected data. */
+/**
+ * Lets a provisionally assigned task (see `assignment.insteadOf`) start, now that its predecessor has ended. Assigns
+ * the task's cluster volumes, and refreshes its expected data.
+ */
 function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
-  // The predecessor's replacement may have taken the capacity back meanwhile.
+  // Meanwhile, the predecessor may have crashed and been restarted. The task then waits for the restarted one.
   const old = tx.tasks.get(task.assignment?.insteadOf)
   if (old !== undefined && isActiveTask(old)) return
   const node = tx.nodes.get(task.nodeId)
@@ -258,6 +268,9 @@ function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
   for (const { id } of volumes) publish(tx, id, node)
 }
 
+/**
+ * Returns `Task.data`, which tells the node what it must find in the task's local volumes before it starts the task.
+ */
 function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
   const expected = hasLocalMounts(task) ? listExpectedData(tx, task, nodeId) : []
   if (expected.length === 0) return {}
@@ -279,7 +292,8 @@ function assignedFields({ nowMs }: Tx, fields: Assignment & Pick<TaskAssignment,
   return {
     status: { state: TaskState.Assigned, timestampMs: nowMs, message },
     ...(assignment && { assignment }),
-    // No node knows the task yet, so the desired state of a start-first successor can still go back.
+    // The task must not start before its predecessor has ended, even in a start-first update. Lowering its desired
+    // state is safe here, because no node has seen the task yet.
     ...(insteadOf !== undefined && { desiredState: TaskState.Ready }),
   }
 }

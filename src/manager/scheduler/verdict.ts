@@ -1,3 +1,5 @@
+// Turns the results of the scheduler's filters into text for users: the details for each node that `skep explain`
+// shows, and Docker's `no suitable node (…)` error.
 import { taskNameFor, type Visibility } from '../../model/access/visibility.js'
 import type { View } from '../../store/schema.js'
 import { listFailingFilters, findFailingFilter, filters, type Filter } from './filters/index.js'
@@ -50,7 +52,7 @@ export function evaluateNode(
   }
 }
 
-/** Names a task, which the store may not have yet. */
+/** Returns a task's name for a message, or `another task` if the task is not committed to the store yet. */
 export function describeTask(view: Pick<View, 'tasks'>, taskId: string, visibility: Visibility): string {
   const task = view.tasks.get(taskId)
   return task === undefined ? 'another task' : taskNameFor(visibility, task)
@@ -97,7 +99,7 @@ export function noSuitableNode(nodes: readonly NodeInfo[], requirements: Require
   return `no suitable node${why && ` (${why})`}${pins && `: ${pins}`}${volumeReasons(nodes, requirements)}`
 }
 
-/** `Status.Err` of a task that does not fit on the node that it must have. */
+/** `Status.Err` of a task whose node is already chosen, as for a global service, but that does not fit there. */
 export function unsuitableNode(state: NodeInfo, requirements: Requirements): string {
   return summarize([findFailingFilter(state, requirements)]) + volumeReasons([state], requirements)
 }

@@ -1,6 +1,6 @@
-// `skep deploy` makes updates start-first by default, so that the old and the new task overlap. That is safe only if
-// the task is a server, and the node has enough memory for both. This loop asks the nodes, and stores the result in
-// `Task.rollout.overlap`. If there is an obstacle, the slot is updated stop-first instead.
+// `skep deploy` can choose the update order start-first by itself, so that the old and the new task overlap. That is
+// safe only if the task is a server, and the node has enough memory for both. This loop asks the nodes, and stores the
+// result in `Task.rollout.overlap`. If there is an obstacle, the slot is updated stop-first instead.
 import { getHostname, type Node, type Overlap, type Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning, findNewestTask, standsBy } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'

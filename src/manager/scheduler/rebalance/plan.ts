@@ -1,5 +1,5 @@
-// Docker never moves running tasks, so a node that joins or returns stays empty. Skep's rebalancer moves tasks to even
-// out the spread, and this file chooses the moves.
+// Docker does not move running tasks to a node that joins or returns, so that node stays empty. Skep's rebalancer moves
+// tasks to even out the spread, and this file chooses the moves.
 import { groupBy } from '../../../env/group-by.js'
 import { addTo } from '../../../env/maps.js'
 import { formatCount } from '../../../model/text/units.js'

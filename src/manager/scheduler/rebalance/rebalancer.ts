@@ -51,7 +51,7 @@ class Rebalancer implements Loop {
   readonly #readEach: LoopContext['readEach']
   /** IDs of the services to check. */
   readonly #due: WorkQueue
-  /** Ready when a move may have ended, failed or timed out. */
+  /** Causes a tick when a move in progress may have ended, failed or timed out. */
   readonly #followUp: WorkQueue
   /** IDs of the services with `skep.rebalance=auto`. Saves scanning all services whenever a node joins. */
   readonly #automatic = new Set<string>()
@@ -59,8 +59,13 @@ class Rebalancer implements Loop {
   readonly #moving = new Map<string, string>()
   /** For each service whose last move failed, the monotonic time when its pause ends. */
   readonly #resting = new Map<string, number>()
-  /** Set when a move begins. It may make other moves worthwhile, so `#automatic` is rechecked once all moves end. */
+  /**
+   * Set when a move begins. One move may make others worthwhile, so `#automatic` is checked again once all moves end.
+   */
   #hasMoved = false
+  /**
+   * The tasks that existed when this loop started. The first tick scans them for moves that are already in progress.
+   */
   #unread: readonly Task[]
 
   constructor({ env, store, newQueue, readEach }: LoopContext) {
@@ -220,7 +225,7 @@ class Rebalancer implements Loop {
 
   /**
    * Checks whether something prevents the service from being rebalanced now.
-   * @returns undefined if not. Otherwise, how long to wait before trying again, or Infinity to give up.
+   * @returns undefined if nothing does. Otherwise, how long to wait before trying again, or Infinity to give up.
    */
   #obstructedForMs(service: Service, facts: ClusterFacts): number | undefined {
     const restMs = (this.#resting.get(service.id) ?? 0) - this.#env.monotonicMs()
