@@ -268,7 +268,7 @@ export function findProxyProblems(view: View): readonly Problem[] {
     .map(({ id, nodeId = '', status, serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
       kind: 'not-listening',
-      text: `the proxy on ${getHostname(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'response'}`,
+      text: `the proxy on ${getHostname(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'respond'}`,
       remedies: [
         { text: 'Read its log.', command: argv('skep logs', name) },
         {
