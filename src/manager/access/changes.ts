@@ -47,11 +47,11 @@ export function checkChanges(write: UserWrite): void {
     if (after.spec !== before.spec && after.spec.Labels?.[confinedLabel] === undefined)
       tx.update('services', after.id, { spec: confined(after.spec) })
   }
-  for (const stack of user.stacks) checkTasks(write, stack, changes)
+  for (const stack of user.stacks) checkTaskQuota(write, stack, changes)
 }
 
 /** Refuses the transaction if it takes the stack beyond its quota of tasks. */
-function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Change[]): void {
+function checkTaskQuota({ tx, user }: UserWrite, stack: string, changes: readonly Change[]): void {
   // A transaction may change one service several times.
   const ofServices = changes.filter((change) => change.table === 'services')
   const byId = [...groupBy(ofServices, ({ id }) => id).values()]

@@ -104,7 +104,7 @@ class Allocator implements Loop {
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     const service = tx.services.get(task.serviceId)
-    if (!needsGrant(task) || service === undefined || !this.#canAllocate('tasks')) return task
+    if (!needsAllocation(task) || service === undefined || !this.#canAllocate('tasks')) return task
     if (!this.#isAllocated(service)) return task
     return tryComplete(task, () => ({ ...task, ...this.#grant(tx, task, service) }))
   }
@@ -233,7 +233,7 @@ class Allocator implements Loop {
 
   #onTask(id: string, task: Task | undefined): void {
     if (task === undefined || isDead(task)) this.#allocation.freeTask(id)
-    if (task === undefined || !needsGrant(task)) this.#forget('tasks', id)
+    if (task === undefined || !needsAllocation(task)) this.#forget('tasks', id)
     else if (this.#waiting.tasks.getReason(id) === undefined) this.#dirty.tasks.add(id)
   }
 
@@ -409,7 +409,7 @@ class Allocator implements Loop {
   }
 
   #allocateTask(tx: Tx, task: Task | undefined): void {
-    if (task === undefined || !needsGrant(task)) return
+    if (task === undefined || !needsAllocation(task)) return
     const service = tx.services.get(task.serviceId)
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
@@ -481,7 +481,7 @@ class Allocator implements Loop {
 }
 
 /** Whether the task is in state NEW and is still meant to run. */
-function needsGrant(task: NewObject<Task>): boolean {
+function needsAllocation(task: NewObject<Task>): boolean {
   return task.status.state === TaskState.New && isDesired(task)
 }
 

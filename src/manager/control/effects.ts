@@ -41,7 +41,7 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
   // Collect the URLs and ports that are still served after the write, because they may move to another service.
   const served = new Set<string>()
   for (const { after } of transitions.values()) {
-    if (!runs(after)) continue
+    if (!isMeantToRun(after)) continue
     for (const address of listAddresses(after)) served.add(address)
   }
 
@@ -51,14 +51,15 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
     for (const other of tx.services.by('stack', getStackName(service))) {
       if (!other.dependsOn?.some(({ dependsOn }) => dependsOn === service.spec.Name)) continue
       const { after } = transitions.get(other.id) ?? { after: other }
-      if (runs(after) && tx.tasks.by('service', other.id).some(runsAsDesired)) names.push(other.spec.Name)
+      if (isMeantToRun(after) && tx.tasks.by('service', other.id).some(runsAsDesired))
+        names.push(other.spec.Name)
     }
     return names.sort()
   }
 
   function compareServices(before: Service, after: Service | undefined): ServiceEffect {
     const forecast = forecastChange(env, tx, before, after)
-    const addresses = runs(before) ? listAddresses(before) : []
+    const addresses = isMeantToRun(before) ? listAddresses(before) : []
     const goesDown = isDown(forecast.downtime)
     return {
       serviceName: before.spec.Name,
@@ -112,7 +113,7 @@ export function findBegunAttempt(tx: Tx): Attempt | undefined {
   return begun
 }
 
-const runs = (service: Service | undefined): service is Service =>
+const isMeantToRun = (service: Service | undefined): service is Service =>
   service !== undefined && !service.isStopped && getReplicaCount(service.spec) > 0
 
 function forecastChange(

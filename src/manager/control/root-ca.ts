@@ -63,8 +63,8 @@ export async function planNextRootCa(
   if (keyPem !== undefined && certPem === '') {
     throw badSpec(keyAloneText)
   }
-  const requireExternalCa = (root: string, word: string) =>
-    checkExternalCa(context, listExternalCaUrls(sent, current, root), root, word)
+  const requireExternalCa = (root: string, rootName: string) =>
+    checkExternalCa(context, listExternalCaUrls(sent, current, root), root, rootName)
   const rotationTo = async (next: NextRoot): Promise<RootCa> => ({
     ...rootCa,
     lastForcedRotation,
@@ -111,7 +111,10 @@ export async function planNextRootCa(
  * Returns the root CA of a new swarm: the one that the user supplies, or a generated one.
  * @throws {SwarmError} InvalidArgument, like `planNextRootCa`.
  */
-export function firstRoot(env: Env, sent: CAConfig): { readonly certPem: string; readonly keyPem: string } {
+export function createFirstRoot(
+  env: Env,
+  sent: CAConfig,
+): { readonly certPem: string; readonly keyPem: string } {
   const certPem = normalizePem(sent.SigningCACert ?? '')
   const { SigningCAKey: keyPem = '' } = sent
   if (certPem === '' && keyPem === '') return createRootCa(env)
@@ -131,14 +134,14 @@ function toRootCa({ certPem, keyPem }: NextRoot): { readonly certPem: string; re
 
 function checkNextRoot(env: Env, certPem: string, keyPem: string | undefined): Certificate {
   const nowMs = env.nowMs()
-  const [certificate, ...others] = inSwarmkit(() => checkImportedRoot(nowMs, certPem, keyPem))
+  const [certificate, ...others] = withSwarmkitErrors(() => checkImportedRoot(nowMs, certPem, keyPem))
   if (others.length > 0) throw badSpec('the desired CA certificate cannot contain multiple certificates')
   if (certificate.notAfterMs < nowMs + leastRootExpiryMs) throw badSpec('CA certificate expires too soon')
   return certificate
 }
 
 /** Adds the `rpc error: …` prefix to the errors of `check`. They have it in Docker, because they come from swarmkit. */
-function inSwarmkit<T>(check: () => T): T {
+function withSwarmkitErrors<T>(check: () => T): T {
   try {
     return check()
   } catch (error) {
@@ -150,12 +153,12 @@ async function checkExternalCa(
   context: ControlContext,
   urls: readonly string[],
   root: string,
-  word: string,
+  rootName: string,
 ): Promise<void> {
   const isReachable = urls.length > 0 && (await externalCa(context, urls, root)?.isReachable())
   if (isReachable === true) return
   throw badSpec(
-    `there must be at least one valid, reachable external CA corresponding to the ${word} CA certificate`,
+    `there must be at least one valid, reachable external CA corresponding to the ${rootName} CA certificate`,
   )
 }
 
@@ -177,18 +180,23 @@ async function crossSigned(
   }
   const { certPem, keyPem } = rootCa
   if (keyPem !== undefined) {
-    return orFail(context, () => crossSign(createSigner(certPem, keyPem), parseCertificate(next.certPem)))
+    return crossSignOrThrow(context, () =>
+      crossSign(createSigner(certPem, keyPem), parseCertificate(next.certPem)),
+    )
   }
   if (next.keyPem === undefined) {
     throw badSpec('rotating from one external CA to a different external CA is not supported')
   }
   const nextSigner = createSigner(next.certPem, next.keyPem)
   const external = externalCa(context, listExternalCaUrls(sent, current, current), current)
-  return orFail(context, async () => normalizePem((await external?.crossSign(nextSigner)) ?? ''))
+  return crossSignOrThrow(context, async () => normalizePem((await external?.crossSign(nextSigner)) ?? ''))
 }
 
 /** Runs `sign`, and checks that the result is a CA certificate. Turns any failure into Docker's error. */
-async function orFail({ env }: ControlContext, sign: () => string | Promise<string>): Promise<string> {
+async function crossSignOrThrow(
+  { env }: ControlContext,
+  sign: () => string | Promise<string>,
+): Promise<string> {
   try {
     const pem = await sign()
     const { isCa, keyUsage } = parseCertificate(pem)

@@ -32,7 +32,7 @@ import {
   ensureCopy,
   handOver,
   getCopyHostname,
-  inUse,
+  inUsePatch,
   replaceTasks,
   markCopyOld,
   findReplicaService,
@@ -51,7 +51,8 @@ const maxPlacedSlots = 100
 
 const toNodeRef = ({ nodeId, hostname }: LocalVolume): NodeRef => ({ nodeId, hostname })
 /** Whether a task has not started, because its node has reported an obstacle. */
-const isHeldBack = ({ status }: Task) => status.data?.localMounts === undefined && status.err !== undefined
+const isBlockedOnNode = ({ status }: Task) =>
+  status.data?.localMounts === undefined && status.err !== undefined
 
 export interface CopyChoice {
   readonly name: string
@@ -83,7 +84,9 @@ export function useCopy(
   }
   const others = sources.filter(({ id }) => id !== target.id)
   const arriving = others.flatMap(({ users }) => users)
-  const resident = target.users.find((replica) => arriving.some((other) => keepApart(tx, replica, other)))
+  const resident = target.users.find((replica) =>
+    arriving.some((other) => needSeparateCopies(tx, replica, other)),
+  )
   if (resident !== undefined)
     throw wrongState(
       `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
@@ -125,11 +128,11 @@ export function switchTo(
   const reason = `${volumeKey(target)} is now on ${target.hostname}`
   for (const source of sources) replaceTasks(tx, source, reason)
   // Also replace the tasks that are blocked on the target's node, because they may still expect the previous data.
-  replaceTasks(tx, handOver(tx, sources, target, marker), reason, isHeldBack)
+  replaceTasks(tx, handOver(tx, sources, target, marker), reason, isBlockedOnNode)
 }
 
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
-function keepApart(view: View, a: string, b: string): boolean {
+function needSeparateCopies(view: View, a: string, b: string): boolean {
   if (a === b || parseServiceName(a) !== parseServiceName(b) || parseSlot(a) === undefined) return false
   return !wantsOneCopy(findReplicaService(view, a)?.spec ?? {})
 }
@@ -181,7 +184,7 @@ export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemova
     const marker = { atMs: 0, hasFiles: false }
     tx.update('localVolumes', ensureCopy(tx, copy, nodeId).id, { isFound: true, formerUsers, marker })
   }
-  startEmpty(tx, copy, `${volumeKey(copy)} was removed`, isHeldBack)
+  startEmpty(tx, copy, `${volumeKey(copy)} was removed`, isBlockedOnNode)
 }
 
 /** Deletes the record of a copy that is gone, and whose services were removed. */
@@ -216,7 +219,7 @@ export function recordDataNodes(tx: Tx, services: readonly Service[], dataNodes:
     // Any other chosen copy has no writes: it was only planned by an earlier deployment, or only read. Replace it.
     for (const { id } of listCopies(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
     const copy = ensureCopy(tx, mount, nodeId)
-    tx.update('localVolumes', copy.id, { ...inUse, marker: undefined })
+    tx.update('localVolumes', copy.id, { ...inUsePatch, marker: undefined })
   }
 }
 

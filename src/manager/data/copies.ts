@@ -36,7 +36,7 @@ import { findSuccessorRelease } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
 
 /** A patch for a `LocalVolume` that clears the flags of an old, found or mismatched copy. */
-export const inUse = {
+export const inUsePatch = {
   oldSinceMs: undefined,
   isMarkedOld: undefined,
   isNewer: undefined,
@@ -45,7 +45,7 @@ export const inUse = {
   isMismatched: undefined,
 }
 /** A patch for a `LocalVolume` that clears the flags of a copy whose location is uncertain. */
-export const confirmed = { isUnconfirmed: undefined, newerOn: undefined, seenOn: undefined }
+export const confirmedPatch = { isUnconfirmed: undefined, newerOn: undefined, seenOn: undefined }
 
 /** Returns a local volume's records, one for each node that has a copy of the volume. */
 export function listCopies(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
@@ -98,7 +98,7 @@ export function markCopyOld(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume):
     unsearched: undefined,
     isFound: undefined,
     formerUsers: undefined,
-    ...confirmed,
+    ...confirmedPatch,
     lock: undefined,
   })
 }
@@ -135,8 +135,8 @@ export function handOver(
     failedInit: failed?.failedInit,
     lastChange: sameData.find((copy) => copy.lastChange)?.lastChange,
     unsearched: copies.find((copy) => copy.unsearched)?.unsearched,
-    ...inUse,
-    ...confirmed,
+    ...inUsePatch,
+    ...confirmedPatch,
     lock: undefined,
   })
 }
@@ -308,7 +308,7 @@ export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
 }
 
 /** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup. */
-export function restoreGoal(view: View, copy: Copy): string | undefined {
+export function describeRestoreRemedy(view: View, copy: Copy): string | undefined {
   if (listBackups(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
     return 'restore its last backup'
   const record = findCopy(view, copy, copy.nodeId)

@@ -10,7 +10,7 @@ import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { switchTo } from './choices.js'
-import { confirmed, ensureCopy, hasRejoined, findReplicaService, findReplicaSpec } from './copies.js'
+import { confirmedPatch, ensureCopy, hasRejoined, findReplicaService, findReplicaSpec } from './copies.js'
 import { locate, showsNewerFiles } from './locate.js'
 import { askNodes, type SearchResponse } from './search.js'
 
@@ -110,7 +110,7 @@ function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsF
   const result = locate(tx, copy, responses, waitsForAll)
   if (result.kind === 'unanswered') return false
   if (result.kind === 'found') {
-    if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
+    if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmedPatch)
     else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.marker)
     // Remember the silent nodes, because one of them may turn out to have newer files.
     const silent = responses.filter(({ facts }) => facts === undefined)

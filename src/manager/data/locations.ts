@@ -101,12 +101,12 @@ function listSharedCopies(
   for (const copy of sortSameSlotFirst(task, listCopies(view, mount))) {
     if (copy === ownCopy || !isCurrent(copy)) continue
     if (copy.isFound) {
-      if (copy.marker?.hasFiles !== false && suitsSpreadTask(view, copy, task)) foundBySearch.push(copy)
+      if (copy.marker?.hasFiles !== false && mayUseCopy(view, copy, task)) foundBySearch.push(copy)
       continue
     }
     // A task that only reads would find nothing in a new volume.
     const readsOthersData = mount.isReadOnly && ownCopy === undefined && hasReplicas(copy)
-    if (hasOneCopy || readsOthersData || suitsSpreadTask(view, copy, task)) chosen.push(copy)
+    if (hasOneCopy || readsOthersData || mayUseCopy(view, copy, task)) chosen.push(copy)
   }
   return chosen.length > 0 ? chosen : foundBySearch
 }
@@ -280,7 +280,7 @@ function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
  * Whether the task may use `copy`, one node's copy of a volume. False if another replica of the same service uses it,
  * or if the task's placement constraints exclude that node.
  */
-function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
+function mayUseCopy(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = parseStoredConstraints(task.spec.Placement)
   if (node !== undefined && !nodeMatches(constraints, node)) return false

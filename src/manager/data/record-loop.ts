@@ -8,7 +8,13 @@ import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { interruptTask } from '../policy/stop-task.js'
-import { isUnused, recordTask, redeclare, releaseScratch, listSurplusRecords } from './record-task.js'
+import {
+  isUnused,
+  recordTask,
+  updateExpectedData,
+  releaseScratch,
+  listSurplusRecords,
+} from './record-task.js'
 import { settleLeftMounts } from './services.js'
 
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
@@ -90,7 +96,7 @@ export const createLocalDataLoop: LoopFactory = ({ store, newQueue, readEach }) 
       })
       await work.updateInChunks(dirty, tasksPerBatch, (tx, id) => {
         const stored = tx.tasks.get(id)
-        if (stored !== undefined) redeclare(tx, stored)
+        if (stored !== undefined) updateExpectedData(tx, stored)
         const task = tx.tasks.get(id) ?? dirtyTasks.get(id)
         if (task === undefined) return
         recordTask(tx, task)

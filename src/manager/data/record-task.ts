@@ -26,7 +26,7 @@ import {
   findCopy,
   findReplicaCopy,
   ensureCopy,
-  inUse,
+  inUsePatch,
   recordMarkers,
   markCopyOld,
   findReplicaService,
@@ -125,7 +125,7 @@ function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): voi
   // lost before the task started.
   const wasInUse = known !== undefined && isChosen(known)
   const wasImported = hasStarted(task) && task.status.data?.localMounts === undefined
-  const patch = { users, mountedBy, ...inUse }
+  const patch = { users, mountedBy, ...inUsePatch }
   tx.update('localVolumes', copy.id, wasInUse || wasImported ? patch : { ...patch, marker: undefined })
 }
 
@@ -164,7 +164,7 @@ function mergeMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount
 }
 
 /** Tells the node of a task which mounts are data, if labels have changed that since its assignment. */
-export function redeclare(tx: Tx, task: Task): void {
+export function updateExpectedData(tx: Tx, task: Task): void {
   const { id, nodeId } = task
   const expectedData = task.data?.expected ?? []
   if (nodeId === undefined || !isAssigned(task) || !isDesired(task) || !mayRun(task)) return

@@ -179,11 +179,11 @@ export function rememberService(tx: Tx, service: Service): void {
   const data = getStackName(service) === undefined ? [] : listStoredData(tx, service)
   const id = service.spec.Name.toLowerCase()
   if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
-  if (data.length === 0 && !disownsVolume(service)) return
+  if (data.length === 0 && !mountsExternalLookalike(service)) return
   const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
   for (const [index, other] of newestFirst.entries()) {
     const isTooOld = index + 1 >= maxRemovedServices
-    const isNeeded = !isTooOld && (listRemainingData(tx, other).length > 0 || disownsVolume(other))
+    const isNeeded = !isTooOld && (listRemainingData(tx, other).length > 0 || mountsExternalLookalike(other))
     if (!isNeeded) tx.remove('removedServices', other.id)
   }
   const unrecordedTargets = data.filter(({ nodes }) => nodes.length === 0).map(({ target }) => target)
@@ -194,7 +194,7 @@ export function rememberService(tx: Tx, service: Service): void {
  * Whether the service mounts an external volume whose name looks like that of one of its stack's own volumes. The
  * service must then be remembered, so that removing the stack's volumes spares this one.
  */
-function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
+function mountsExternalLookalike({ spec }: Pick<Service, 'spec'>): boolean {
   const stack = getStackName({ spec })
   if (stack === undefined || isOneOff(spec)) return false
   const withData = listProtectedMounts(spec).map(getMountTarget)

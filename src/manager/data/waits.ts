@@ -9,7 +9,7 @@ import { argv, inline, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { restoreGoal, findReplicaService } from './copies.js'
+import { describeRestoreRemedy, findReplicaService } from './copies.js'
 import { formatLocation } from './locations.js'
 
 export interface DataRemedy {
@@ -192,7 +192,7 @@ export function useCommand(view: View, copy: Copy, node: string): Argv {
 }
 
 export function suggestRestore(view: View, copy: Copy): readonly DataRemedy[] {
-  const goal = restoreGoal(view, copy)
+  const goal = describeRestoreRemedy(view, copy)
   return goal === undefined ? [] : [{ goal, command: argv('skep volume restore', copy.source) }]
 }
 

@@ -3,7 +3,7 @@ import { oneOffLabel } from '../../model/services/one-off.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
+import { askAdministrator, listGranted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
 // The rules for bind mounts in the specs of a deployer (a user who is limited to its stacks). A deployer may mount a
 // host path only read-only, and only with a grant for that service and that path.
@@ -38,7 +38,7 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   const path = Source.replace(/(?<=.)\/$/, '')
   const reason = `it mounts ${Source} of the host`
   if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
-  if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
+  if (listGranted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
   const remedy = howToGrant(scope, 'mount', `${name}:${path}:ro`)
   const isKept = listBinds(findDeployedSpec(scope), Source).length > 0
   return refuse(reason, isKept && remedy.grant !== undefined ? remedy : useVolume)

@@ -16,7 +16,7 @@ import {
   byGrant,
   entries,
   free,
-  granted,
+  listGranted,
   howToGrant,
   judgeAll,
   long,
@@ -63,13 +63,13 @@ const ownPasswords: Rule<string> = (text, scope) =>
  */
 const ownCertificate: Rule<string> = (text, scope) => {
   const value = tls.parse(text)
-  if (value?.mode !== 'secret' || granted(scope, 'secret').includes(value.secret)) return undefined
+  if (value?.mode !== 'secret' || listGranted(scope, 'secret').includes(value.secret)) return undefined
   const violation = ownOrGranted('secret')(value.secret, scope)
   if (violation !== undefined) return violation
 
   const certificate = readSecretCertificate(scope.view, value.secret)
   if (typeof certificate === 'string') return undefined
-  const hosts = granted(scope, 'host')
+  const hosts = listGranted(scope, 'host')
   const foreign = certificate.names.find((name) => !hosts.includes(name))
   if (foreign === undefined) return undefined
   return refuse(
@@ -177,13 +177,13 @@ const traefikService = /^traefik\.http\.services\.([\w-]+)\.loadbalancer\.server
 /** A proxy merges the labels of all stacks. So a stack may only describe routers with its own names and hosts. */
 function proxyRule(key: string): Rule<string> {
   return (value, scope) => {
-    if (granted(scope, 'label').some((start) => key.startsWith(start))) return undefined
+    if (listGranted(scope, 'label').some((start) => key.startsWith(start))) return undefined
     const [, name, part] = traefikRouter.exec(key) ?? traefikService.exec(key) ?? []
     if (name === undefined && !traefikSwitch.test(key))
       return refuse('it configures a proxy that other stacks share', howToGrant(scope, 'label', key))
     if (name !== undefined && !isNamedAfter(scope.stack, name)) return ownName(name, scope)
     if (part === 'rule') return traefikRule(value, scope)
-    return granted(scope, 'host').length > 0 ? undefined : grantedHost('NAME', scope)
+    return listGranted(scope, 'host').length > 0 ? undefined : grantedHost('NAME', scope)
   }
 }
 

@@ -22,7 +22,7 @@ import type { View } from '../../store/store.js'
  * task and node, in one transaction.
  */
 
-const most = { characters: 1024, longCharacters: 65_536, items: 100, specBytes: 128 * 1024 }
+const limits = { characters: 1024, longCharacters: 65_536, items: 100, specBytes: 128 * 1024 }
 
 export type NamedKind = 'network' | 'secret' | 'config'
 
@@ -106,7 +106,7 @@ const tooMuch = (value: string | number, bound: string) =>
   refuse(`it is ${value}, but must be ${bound}`, 'Change it, or have an administrator deploy this service')
 
 /** Lets a rule judge a text that is longer than most, such as a script. */
-export function long(rule: Rule<string> = free, maxLength = most.longCharacters): Rule<string> {
+export function long(rule: Rule<string> = free, maxLength = limits.longCharacters): Rule<string> {
   return Object.assign(all(rule), { maxLength })
 }
 
@@ -149,16 +149,16 @@ export const fewPlaceholders: Rule<string> = (text) => tooMany(text.split('{{').
 const jsonBytes = memoize((spec: object) => Buffer.byteLength(JSON.stringify(spec)))
 
 export const smallSpec: Rule<object> = (spec) =>
-  jsonBytes(spec) <= most.specBytes
+  jsonBytes(spec) <= limits.specBytes
     ? undefined
     : refuse(
-        `it has ${formatBytes(jsonBytes(spec))}, but may have ${formatBytes(most.specBytes)}`,
+        `it has ${formatBytes(jsonBytes(spec))}, but may have ${formatBytes(limits.specBytes)}`,
         'Move large values into configs',
       )
 
 function judge<T>(rule: Rule<T>, value: T, scope: StackScope): Violation | undefined {
   const length = typeof value === 'string' ? value.length : 0
-  return tooMany(length, rule.maxLength ?? most.characters, 'characters') ?? rule(value, scope)
+  return tooMany(length, rule.maxLength ?? limits.characters, 'characters') ?? rule(value, scope)
 }
 
 function tooMany(count: number, limit: number, noun: string): Violation | undefined {
@@ -183,7 +183,7 @@ export function fields<T extends object>(
   }
 }
 
-export function each<T>(rule: Rule<T>, maxItems = most.items): Rule<readonly T[]> {
+export function each<T>(rule: Rule<T>, maxItems = limits.items): Rule<readonly T[]> {
   return (items, scope) =>
     tooMany(items.length, maxItems, 'items') ??
     judgeAll(items.entries(), ([at, item]) => prefixField(`[${at}]`, judge(rule, item, scope)))
@@ -192,11 +192,11 @@ export function each<T>(rule: Rule<T>, maxItems = most.items): Rule<readonly T[]
 /** Judges each entry of a map. @param ruleOf returns the rule for a key. */
 export function entries(
   ruleOf: (key: string) => Rule<string>,
-  maxItems = most.items,
+  maxItems = limits.items,
 ): Rule<Readonly<Record<string, string>>> {
   return (map, scope) => {
     function judgeEntry([key, value]: [string, string]): Violation | undefined {
-      const longName = tooMany(key.length, most.characters, 'characters in one name')
+      const longName = tooMany(key.length, limits.characters, 'characters in one name')
       return longName ?? prefixField(`[${key}]`, judge(ruleOf(key), value, scope))
     }
     const pairs = Object.entries(map)
@@ -225,7 +225,7 @@ export const ownName: Rule<string> = (name, { stack }) =>
     : refuse(`${name} is not a name of this stack`, `Start it with ${stack}_`)
 
 /** Returns the values of the stack's grants of one kind, such as `443` for the grant `port=443`. */
-export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): readonly string[] {
+export function listGranted({ view, stack, assumed }: StackScope, kind: GrantKind): readonly string[] {
   return [...listGrantsOfKind(view.stacks.get(stack)?.grants, kind), ...listGrantsOfKind(assumed, kind)]
 }
 
@@ -242,7 +242,7 @@ export function describeGrantRemedy(stack: string, grants: readonly string[]): s
 /** Allows a value that `skep user grant` has opened to the stack. */
 export function byGrant(kind: GrantKind): Rule<string> {
   return (value, scope) =>
-    granted(scope, kind).includes(value)
+    listGranted(scope, kind).includes(value)
       ? undefined
       : refuse(`stack ${scope.stack} has no ${kind} ${value}`, howToGrant(scope, kind, value))
 }
@@ -268,7 +268,7 @@ export function isOwn(
 export function ownOrGranted(kind: NamedKind): Rule<string> {
   return (ref, scope) => {
     const name = findNamed(scope.view, kind, ref)?.spec.Name ?? ref
-    if (isOwn(scope, kind, ref) || granted(scope, kind).includes(name)) return undefined
+    if (isOwn(scope, kind, ref) || listGranted(scope, kind).includes(name)) return undefined
     // A stored spec has IDs, but a grant needs the name.
     return byGrant(kind)(scope.isStored ? name : ref, scope)
   }

@@ -35,7 +35,7 @@ import {
   fields,
   findNamed,
   free,
-  granted,
+  listGranted,
   howToGrant,
   isOwn,
   judgeAll,
@@ -195,7 +195,7 @@ function isOverlay({ view }: StackScope, ref: string): boolean {
 const network: Rule<string> = (ref, scope) => {
   const name = findNamed(scope.view, 'network', ref)?.spec.Name ?? ''
   const isPlain = isOverlay(scope, ref) || !isOwn(scope, 'network', ref)
-  if (isPlain || granted(scope, 'network').includes(name)) return ownOrGranted('network')(ref, scope)
+  if (isPlain || listGranted(scope, 'network').includes(name)) return ownOrGranted('network')(ref, scope)
   return refuse(`${name} is not an overlay network`, howToGrant(scope, 'network', name))
 }
 
@@ -264,7 +264,7 @@ const task = fields<TaskSpec>({
 
 const publishedPort: Rule<PortConfig> = ({ PublishedPort: port = 0, Protocol }, scope) => {
   const protocol = /^(udp|sctp)$/.exec(Protocol?.toLowerCase() ?? '')?.[0] ?? 'tcp'
-  const isGranted = granted(scope, 'port').some((grant) => {
+  const isGranted = listGranted(scope, 'port').some((grant) => {
     const [range = '', grantedProtocol = 'tcp'] = grant.split('/')
     const [first = 0, last = first] = range.split('-').map(Number)
     return grantedProtocol === protocol && port >= first && port <= last
@@ -309,7 +309,7 @@ function joinsUnlistedNetwork(spec: ServiceSpec, scope: StackScope): boolean {
  */
 const hostName: Rule<ServiceSpec> = (spec, scope) => {
   const { Hostname: name = '' } = spec.TaskTemplate?.ContainerSpec ?? {}
-  if (name === '' || isNamedAfter(scope.stack, name) || granted(scope, 'host').includes(name))
+  if (name === '' || isNamedAfter(scope.stack, name) || listGranted(scope, 'host').includes(name))
     return undefined
   if (!joinsNetworkOfOthers(spec, scope) && !joinsUnlistedNetwork(spec, scope)) return undefined
   return prefixField(

@@ -23,7 +23,7 @@ export function findObstacleToDeployer(
   const scope = { view, stack: getStackName({ spec: before ?? after ?? {} }) ?? '' }
   const present = before === undefined ? [] : listReasons(scope, before)
   if (after !== undefined) {
-    const gain = findGain(scope, before, after, present)
+    const gain = findAddedViolation(scope, before, after, present)
     return gain && `a deployer may not restore that spec (${gain})`
   }
   const [reason] = present
@@ -38,7 +38,7 @@ function listReasons(scope: StackScope, spec: ServiceSpec): readonly string[] {
  * Returns the reason of a violation that `after` has, and `before` does not.
  * @param present the reasons of the violations in `before`.
  */
-function findGain(
+function findAddedViolation(
   scope: StackScope,
   before: ServiceSpec | undefined,
   after: ServiceSpec,

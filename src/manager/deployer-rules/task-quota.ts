@@ -2,7 +2,7 @@
 
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/store.js'
-import { granted, howToGrant, refuse, type Violation, type StackScope } from './rule.js'
+import { listGranted, howToGrant, refuse, type Violation, type StackScope } from './rule.js'
 
 /** The default limit. An administrator can change it with a grant such as `tasks=500`. */
 const defaultTasks = 100
@@ -35,7 +35,7 @@ export function tooManyTasks(
   const specs = view.services.by('stack', stack).map(({ spec }) => spec)
   const others = specs.filter(({ Name }) => !replaced.has(Name))
   const total = countRequestedTasks(view, [...others, ...after])
-  const limit = Number(granted(scope, 'tasks')[0] ?? defaultTasks)
+  const limit = Number(listGranted(scope, 'tasks')[0] ?? defaultTasks)
   if (total <= limit) return undefined
   return refuse(
     `the stack would have ${total} tasks, but may have ${limit}`,

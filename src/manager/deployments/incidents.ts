@@ -3,7 +3,7 @@ import type { Attempt } from '../../model/stacks/deployment.js'
 import { describeTaskEnd } from '../../model/tasks/task-end.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/schema.js'
-import { sameButPlacement } from '../policy/same-spec.js'
+import { isSameExceptPlacement } from '../policy/same-spec.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import type { Attempted } from '../policy/deployments.js'
 import { isCrowdedOut } from './verdict.js'
@@ -64,5 +64,5 @@ function isExpectedDeath(view: View, attempt: Attempt, task: Task): boolean {
   if (attempt.state === 'failed') return createdClusterMs(task) >= attempt.startedAtMs
   if (task.status.failure === 'memory') return false
   // The task has the old release, which the user may be replacing because it crashes.
-  return !sameButPlacement(task.spec, view.services.get(task.serviceId)?.spec.TaskTemplate ?? {})
+  return !isSameExceptPlacement(task.spec, view.services.get(task.serviceId)?.spec.TaskTemplate ?? {})
 }

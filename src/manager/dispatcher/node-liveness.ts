@@ -130,7 +130,7 @@ export class NodeLiveness {
       const addr = statusAddress(node.managerAddr, peerAddr)
       const { state, addr: knownAddr } = node.status
       const same = state === 'ready' && knownAddr === addr
-      if (same && isKnown(node, facts)) return
+      if (same && hasSameFacts(node, facts)) return
       const status = same
         ? node.status
         : { state: 'ready' as const, message: '', addr, sinceMs: tx.clusterMs }
@@ -215,7 +215,7 @@ export class NodeLiveness {
   describe(nodeId: string, facts: NodeFacts): Promise<void> {
     return this.#writer.write((tx) => {
       const node = tx.nodes.get(nodeId)
-      if (node !== undefined && !isKnown(node, facts))
+      if (node !== undefined && !hasSameFacts(node, facts))
         tx.update('nodes', nodeId, this.#buildPatch(node, facts))
     })
   }
@@ -342,7 +342,7 @@ export class NodeLiveness {
   }
 }
 
-function isKnown(
+function hasSameFacts(
   node: Node,
   { description, dataPath, diskPressure, conditions, loopErrors }: NodeFacts,
 ): boolean {

@@ -14,7 +14,7 @@ import type { KeyPart, KeyState } from './key-state.js'
 import * as own from './own-keys.js'
 import * as given from './user-keys.js'
 
-const ofCore: KeyPart['keys'] = {
+const coreFinders: KeyPart['keys'] = {
   'root CA': own.rootCa,
   'join tokens': own.joinTokens,
   'WireGuard keys': own.wireGuardKeys,
@@ -43,7 +43,7 @@ export type StoredKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'
  * @param nowMs Unix ms.
  */
 export function listStoredKeys({ view, parts }: KeySource, nowMs: number): readonly StoredKey[] {
-  const finders = { ...ofCore }
+  const finders = { ...coreFinders }
   for (const { keys } of parts) Object.assign(finders, keys)
   const cluster = requireCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)

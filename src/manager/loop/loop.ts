@@ -66,7 +66,7 @@ const tickPeriodMs = 50
 const ticksAtOnce = 4
 
 /** The only key of the queue in `recordErrors`. */
-const write = 'write'
+const recordErrorsKey = 'write'
 
 /** Runs the control loops while this manager is the leader. */
 export class LoopRunner {
@@ -222,7 +222,7 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
     env.log,
     (key) => findSubject(view, key)?.id ?? key,
     () => {
-      if (!queue.isWaiting(write)) queue.addAfter(write, 0)
+      if (!queue.isWaiting(recordErrorsKey)) queue.addAfter(recordErrorsKey, 0)
     },
   )
 
@@ -234,7 +234,7 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
   }
 
   // Keep the previous leader's errors until this leader has had time to run into them too.
-  if (getCluster(view)?.loopErrors !== undefined) queue.addAfter(write, recoveryMs)
+  if (getCluster(view)?.loopErrors !== undefined) queue.addAfter(recordErrorsKey, recoveryMs)
   // When a user changes or removes a service, end its backoff in all loops, so that the change takes effect at once.
   const unwatch = store.watch(({ changes }) => {
     for (const { table, id, before, after } of changes)

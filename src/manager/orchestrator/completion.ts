@@ -7,7 +7,7 @@ import { hasCompleted, receivesTraffic, findNewestTask } from '../../model/tasks
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { listGoodDeployments } from '../policy/deployments.js'
-import { sameButPlacement } from '../policy/same-spec.js'
+import { isSameExceptPlacement } from '../policy/same-spec.js'
 import { hasNamedRelease } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
 
@@ -27,7 +27,7 @@ export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, t
  */
 export function hasCompletedBefore(view: View, service: Service): boolean {
   if (service.cron !== undefined) return false
-  const isOfRelease = ({ spec }: Task) => sameButPlacement(spec, service.spec.TaskTemplate ?? {})
+  const isOfRelease = ({ spec }: Task) => isSameExceptPlacement(spec, service.spec.TaskTemplate ?? {})
   const last = findNewestTask(view.tasks.by('service', service.id).filter(isOfRelease))
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
   if (!mustComplete(view, service)) return false

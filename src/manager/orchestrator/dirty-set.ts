@@ -21,7 +21,7 @@ import { slotKey } from '../../store/index-keys.js'
 import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
 import { isTaskDirty } from './dirty.js'
-import { canConnect, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
+import { canJoinOverlays, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
 import { getSlotKey, getSlotId } from './slot.js'
 import { statusTimeMs } from './spec.js'
 import type { SlotId } from './task.js'
@@ -183,7 +183,7 @@ export class DirtySet {
       }
     }
     // Tasks that started without their overlay networks can now restart with them.
-    if (canConnect(after) && !canConnect(before)) {
+    if (canJoinOverlays(after) && !canJoinOverlays(before)) {
       for (const { serviceId, status } of this.#view.tasks.by('node', id)) {
         if (status.isolated === true && serviceId !== undefined) this.services.add(serviceId)
       }

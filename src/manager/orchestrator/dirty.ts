@@ -12,7 +12,7 @@ import { isMidUpdate, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { findOpenDeployment, normalizeSpec, listGoodDeployments } from '../policy/deployments.js'
 import { isSameValue } from '../policy/equal.js'
-import { sameButPlacement, isSameEndpoint } from '../policy/same-spec.js'
+import { isSameExceptPlacement, isSameEndpoint } from '../policy/same-spec.js'
 
 type DirtyTask = Pick<
   Task,
@@ -40,7 +40,7 @@ export function isTaskDirty(service: Release, task: DirtyTask, node: Node | unde
   if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
-  if (!sameButPlacement(task.spec, desired) || authDiffers(service, task)) return true
+  if (!isSameExceptPlacement(task.spec, desired) || authDiffers(service, task)) return true
   if (isSameValue(desired.Placement, task.spec.Placement)) return false
   return !mayStay(task.spec, desired, node)
 }
@@ -66,7 +66,7 @@ export function isSameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
   const template = a.TaskTemplate ?? {}
   const other = b.TaskTemplate ?? {}
   return (
-    sameButPlacement(template, other) &&
+    isSameExceptPlacement(template, other) &&
     isSameValue(template.Placement, other.Placement) &&
     isSameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
     !labelsReplaceTasks(a.Labels, b.Labels)

@@ -20,7 +20,7 @@ export type ReadLogs = (
 ) => AsyncIterable<LogBatch>
 
 /** Limits the stored lines, because the log is untrusted input, and every manager stores a copy. */
-const kept = { lines: 20, lineBytes: 300 }
+const logLimits = { lines: 20, lineBytes: 300 }
 const readTimeoutMs = 10_000
 /** How long a failed deployment waits for a task's log before its result is stored without the log. */
 const verdictTimeoutMs = 3000
@@ -79,18 +79,23 @@ export async function withLastLines(
   if (taskId === undefined || cause.lastLines !== undefined || cause.logError !== undefined) return cause
   return withDeadline(env, verdictTimeoutMs, (signal) => readTail(readLogs, taskId, signal)).then(
     (lastLines) => ({ ...cause, lastLines }),
-    (error: unknown) => ({ ...cause, logError: printable(errorText(error), ' ').slice(0, kept.lineBytes) }),
+    (error: unknown) => ({
+      ...cause,
+      logError: printable(errorText(error), ' ').slice(0, logLimits.lineBytes),
+    }),
   )
 }
 
 async function readTail(readLogs: ReadLogs, taskId: string, signal: AbortSignal): Promise<readonly string[]> {
-  const options = { stdout: true, stderr: true, follow: false, tail: kept.lines }
+  const options = { stdout: true, stderr: true, follow: false, tail: logLimits.lines }
   const lines: string[] = []
   const batches = readLogs({ serviceIds: [], taskIds: [taskId] }, options, signal)
   for await (const { messages } of wholeLines(batches)) {
-    for (const { data } of messages.slice(0, kept.lines - lines.length))
-      lines.push(printable(stripVTControlCharacters(data.toString('utf8', 0, kept.lineBytes)), ' ').trimEnd())
-    if (lines.length === kept.lines) break
+    for (const { data } of messages.slice(0, logLimits.lines - lines.length))
+      lines.push(
+        printable(stripVTControlCharacters(data.toString('utf8', 0, logLimits.lineBytes)), ' ').trimEnd(),
+      )
+    if (lines.length === logLimits.lines) break
   }
   signal.throwIfAborted()
   return lines

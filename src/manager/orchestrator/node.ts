@@ -27,7 +27,7 @@ export function isDraining(node: Node | undefined): boolean {
 }
 
 /** Whether the node supports overlay networks, and is neither paused nor drained. */
-export function canConnect(node: Node | undefined): boolean {
+export function canJoinOverlays(node: Node | undefined): boolean {
   return node !== undefined && isOnDataPath(node) && (node.spec.Availability ?? 'active') === 'active'
 }
 

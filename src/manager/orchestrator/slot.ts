@@ -14,7 +14,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback, isRollingBack, isUpdating } from '../../model/services/update-state.js'
-import { canConnect, isDraining, type NodeOf } from './node.js'
+import { canJoinOverlays, isDraining, type NodeOf } from './node.js'
 import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
@@ -187,7 +187,7 @@ export function chooseUpdateOrder(
  * set up overlay networks, and the node now can.
  */
 export function isReconnecting(task: Task, nodeOf: NodeOf): boolean {
-  return task.status.isolated === true && isMovable(task) && canConnect(nodeOf(task.nodeId))
+  return task.status.isolated === true && isMovable(task) && canJoinOverlays(nodeOf(task.nodeId))
 }
 
 /** Whether the task is running on a node that is being drained, and gets a successor elsewhere. */

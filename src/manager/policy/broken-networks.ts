@@ -23,7 +23,7 @@ export interface Suspect {
  * Whether a node's state has been unchanged for long enough that no report of a lost link can date from a time when the
  * node was down. Both ends of a link keep reporting the loss until their next check.
  */
-export const isSettled = ({ status }: Node, nowMs: number): boolean =>
+export const hasSettledState = ({ status }: Node, nowMs: number): boolean =>
   nowMs - (status.sinceMs ?? -Infinity) >= 2 * faultSearchMs
 
 const hasReports = memoize((nodes: readonly Node[]) =>
@@ -37,7 +37,9 @@ const hasReports = memoize((nodes: readonly Node[]) =>
  */
 export function findSuspects(nodes: readonly Node[], nowMs: number): readonly Suspect[] {
   if (!hasReports(nodes)) return []
-  const links = listLostLinks(nodes.filter((node) => node.status.state === 'ready' && isSettled(node, nowMs)))
+  const links = listLostLinks(
+    nodes.filter((node) => node.status.state === 'ready' && hasSettledState(node, nowMs)),
+  )
   const lostPeers = new Map<Node, Set<Node>>()
   for (const { from, to } of links) {
     getOrInsert(lostPeers, from, () => new Set()).add(to)

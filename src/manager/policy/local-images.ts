@@ -109,7 +109,7 @@ export function findAwaitedImage(view: View, service: Service): AwaitedImage | u
 }
 
 /** How many nodes `describeImageWait` lists by name. */
-const namedNodes = 3
+const maxListedNodes = 3
 
 /**
  * Formats a status such as `waits for its image to reach node-2 (12 MiB of 300 MiB), node-3 (REASON OF A FAILURE)`.
@@ -129,8 +129,8 @@ export function describeImageWait(view: View, service: Service): string | undefi
     .map((node) => `${getHostname(node)}${describeTransfer(image, node.id)}`)
     .sort()
   if (names.length === 0) return undefined
-  const more = names.length > namedNodes ? ` and ${names.length - namedNodes} more` : ''
-  return `waits for its image to reach ${names.slice(0, namedNodes).join(', ')}${more}`
+  const more = names.length > maxListedNodes ? ` and ${names.length - maxListedNodes} more` : ''
+  return `waits for its image to reach ${names.slice(0, maxListedNodes).join(', ')}${more}`
 }
 
 /** Formats the progress or the last failure of a transfer, in parentheses after a space. Empty if there is neither. */

@@ -8,7 +8,7 @@ import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDead } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
-import { sameButPlacement, isSameEndpoint } from './same-spec.js'
+import { isSameExceptPlacement, isSameEndpoint } from './same-spec.js'
 
 function readOptions(labels: Labels): PublishOptions {
   const { ingress, publishAddr } = parseNetworkLabels(labels ?? {})
@@ -27,7 +27,7 @@ function runsSpec(task: Task, { spec, specVersion }: Service): boolean {
   if (task.specVersion === specVersion) return true
   if (task.endpoint !== undefined && !isSameEndpoint(spec.EndpointSpec, task.endpoint.spec)) return false
   if (labelsReplaceTasks(task.serviceAnnotations.labels, spec.Labels)) return false
-  return sameButPlacement(task.spec, spec.TaskTemplate ?? {})
+  return isSameExceptPlacement(task.spec, spec.TaskTemplate ?? {})
 }
 
 /** Returns the old options that an outdated task keeps, or undefined if the service's current options apply. */

@@ -9,7 +9,7 @@ import { isSameValue } from './equal.js'
  * Whether two task specs are equal apart from their placement. The result is cached, because every task of a service
  * compares the same two spec objects.
  */
-export const sameButPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
+export const isSameExceptPlacement = memoize((old: TaskSpec, current: TaskSpec) =>
   isSameValue(comparable(old), comparable(current)),
 )
 

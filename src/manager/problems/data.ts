@@ -420,7 +420,7 @@ function suggestForget(view: View, copy: Copy): Remedy {
 }
 
 /** Finds the volume moves that must retry a step or have lost a node, and those that failed and were not tried again. */
-export function moveProblems(view: View): readonly Problem[] {
+export function findMoveProblems(view: View): readonly Problem[] {
   const moves = view.volumeMoves.unsorted()
   const neededNodes = ({ from, to, restore }: VolumeMove) => (restore ? [to] : [from, to])
   const hasLostNode = (move: VolumeMove) => neededNodes(move).some(({ nodeId }) => !view.nodes.get(nodeId))

@@ -129,7 +129,7 @@ function assessRollback(
   cause: DeploymentCause,
   culprit: Service | undefined,
 ): RollbackOptions {
-  const previousRelease = judgeReturn(facts, culprit)
+  const previousRelease = judgeAutoRollback(facts, culprit)
   const hasCulpritReturned = previousRelease === 'works'
   const risk = findRollbackRisk(facts.view, deployment)
   // A rollback cannot repair half-initialized data, nor a service whose previous release has just failed too.
@@ -196,7 +196,7 @@ export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [nam
 }
 
 /** Says whether a service has returned to its previous release by itself, and whether that release works. */
-function judgeReturn(
+function judgeAutoRollback(
   { view, nowMs }: ProblemFacts,
   service: Service | undefined,
 ): 'none' | 'works' | 'fails' {

@@ -14,7 +14,7 @@ import {
   listNodesWithoutWireGuard,
 } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { examine } from './node-conditions.js'
+import { runDoctorRemedy } from './node-conditions.js'
 import { problemId, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** How long a phase of the switch may take before it is a problem. WireGuard retries a lost handshake after 5 s. */
@@ -65,7 +65,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
     return {
       ...problem,
       text: `${state}: node ${getHostname(node)} has not confirmed the switch${more}`,
-      remedies: [examine],
+      remedies: [runDoctorRemedy],
     }
   const port = `${isTurningOn ? tunnelPort : cluster.dataPathPort}/udp`
   const open = { text: `Open ${port} between the nodes. The switch then continues by itself.` }

@@ -11,7 +11,7 @@ import {
   findDroppedDataProblems,
   findFailedInitProblems,
   findLeftVolumeProblems,
-  moveProblems,
+  findMoveProblems,
   findNewerDataProblems,
   findReplacedDataWarnings,
 } from './data.js'
@@ -120,7 +120,7 @@ function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings>
   checkSwarm(() => ({ problems: findDroppedDataProblems(view, services) }))
   checkSwarm(() => ({ problems: findNewerDataProblems(view) }))
   checkSwarm(() => ({ problems: findFailedInitProblems(view) }))
-  checkSwarm(() => ({ problems: moveProblems(view) }))
+  checkSwarm(() => ({ problems: findMoveProblems(view) }))
   checkSwarm(() => ({ problems: findKeyProblems(view) }))
   checkSwarm(() => findNodeConditions(view))
   checkSwarm(() => findEncryptionProblems(facts))

@@ -46,7 +46,8 @@ function describeFault(
 ): Problem {
   const id = problemId('condition', node.id, condition.port ?? condition.text)
   const text = prefixWithNodes(condition.text, [node])
-  if (condition.port === undefined) return { id, text, services, kind: 'node-fault', remedies: [examine] }
+  if (condition.port === undefined)
+    return { id, text, services, kind: 'node-fault', remedies: [runDoctorRemedy] }
   const remedies = suggestPortRemedies(nodeArgument(view, node), services[0] ?? '')
   return { id, text, services, kind: 'port-taken', remedies }
 }
@@ -55,7 +56,7 @@ const prefixWithNodes = (text: string, nodes: readonly Node[]) =>
   `on ${nodes.map(getHostname).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
 /** The general remedy for trouble on a node: run `skep doctor`. */
-export const examine: Remedy = {
+export const runDoctorRemedy: Remedy = {
   text: 'Examine the nodes, and do what the result says.',
   command: argv('skep doctor --all'),
 }

@@ -17,14 +17,14 @@ import { isProxy } from '../../model/services/sites.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
-import { isCutOff, isSettled, findSuspects, type LostLink } from '../policy/broken-networks.js'
-import { hasRejoined, restoreGoal, findReplicaService } from '../data/copies.js'
+import { isCutOff, hasSettledState, findSuspects, type LostLink } from '../policy/broken-networks.js'
+import { hasRejoined, describeRestoreRemedy, findReplicaService } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
 import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { encryptCommand } from './encryption.js'
-import { examine } from './node-conditions.js'
+import { runDoctorRemedy } from './node-conditions.js'
 import {
   nodeProblemId,
   problemId,
@@ -152,7 +152,7 @@ function findNetworkProblem(
   const { view, nowMs } = facts
   const { problem, cause, faults = [] } = node.dataPath ?? {}
   // The engine of a node that has just connected may not have tried its network driver yet.
-  const isStarting = cause === 'untried' && !isSettled(node, nowMs)
+  const isStarting = cause === 'untried' && !hasSettledState(node, nowMs)
   const lacksDataPath = problem !== undefined && !isStarting && usesDataPath(view)
   const localFaults = lacksDataPath
     ? [problem]
@@ -174,7 +174,7 @@ function findNetworkProblem(
     topic: problemId('network', node.id),
     kind: 'network-broken',
     text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-    remedies: [...suggestNatRemedies(view, links), examine],
+    remedies: [...suggestNatRemedies(view, links), runDoctorRemedy],
     services: isHarmless ? [] : listOverlayServices(facts, node),
   }
 }
@@ -296,7 +296,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
     return [{ text: 'If it will not return, remove it.', command: argv('skep host rm', name) }]
   const waiting = copies.filter(({ source }) => findActiveMove(view, source) === undefined)
   const isNeeded = ({ users }: LocalVolume) => users.some((replica) => findReplicaService(view, replica))
-  if (waiting.some((copy) => isNeeded(copy) && restoreGoal(view, copy) !== undefined))
+  if (waiting.some((copy) => isNeeded(copy) && describeRestoreRemedy(view, copy) !== undefined))
     return [
       {
         text: 'If it will not return, switch it off, and restore its data from the last backups.',

@@ -6,5 +6,5 @@ import { argv, inline, type Argv } from '../../model/text/shell.js'
 export const updateCommand = argv('skep host upgrade --images')
 
 /** Says that a version of a system image has known vulnerabilities, and which command updates it. */
-export const unsafeText = ({ name, oldestSafe }: SystemImage, version: string, command: Argv) =>
+export const describeUnsafeVersion = ({ name, oldestSafe }: SystemImage, version: string, command: Argv) =>
   `${name} ${version}, which lacks the security fixes of ${oldestSafe}: run ${inline(command)}`

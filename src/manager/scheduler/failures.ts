@@ -1,7 +1,7 @@
 /** Once a service has failed this many times on a node recently, the scheduler uses that node only as a last resort. */
 const manyFailures = 5
 /** How long a failure is remembered. */
-const memoryMs = 5 * 60_000
+const failureWindowMs = 5 * 60_000
 
 /**
  * Remembers the nodes on which tasks have failed, per service and spec version.
@@ -14,7 +14,7 @@ export class Failures {
   record(key: string, nodeId: string, nowMs: number): void {
     let byNode = this.#times.get(key)
     if (byNode === undefined) this.#times.set(key, (byNode = new Map()))
-    const times = (byNode.get(nodeId) ?? []).filter((timeMs) => timeMs > nowMs - memoryMs)
+    const times = (byNode.get(nodeId) ?? []).filter((timeMs) => timeMs > nowMs - failureWindowMs)
     byNode.set(nodeId, [...times.slice(-99), nowMs])
   }
 
@@ -24,7 +24,7 @@ export class Failures {
     const many = new Map<string, number>()
     if (byNode === undefined) return many
     for (const [nodeId, times] of byNode) {
-      const recent = times.filter((timeMs) => timeMs > nowMs - memoryMs)
+      const recent = times.filter((timeMs) => timeMs > nowMs - failureWindowMs)
       if (recent.length === 0) byNode.delete(nodeId)
       else byNode.set(nodeId, recent)
       if (recent.length >= manyFailures) many.set(nodeId, recent.length)

@@ -1,5 +1,5 @@
 import { getOrInsert } from '../../env/maps.js'
-import { nodeKey, suits } from './filters/index.js'
+import { nodeKey, passesNodeFilters } from './filters/index.js'
 import type { NodeSet } from './node-set.js'
 import type { NodeInfo } from './node-info.js'
 import { ranksByReservation, type Requirements } from './requirements.js'
@@ -106,7 +106,7 @@ export class NodeClass {
       this.#entries.delete(state)
       return
     }
-    const leaf = suits(state, this.#requirements)
+    const leaf = passesNodeFilters(state, this.#requirements)
       ? this.#leafAt(branchPath(this.#requirements, state.node))
       : undefined
     leaf?.add(state, fullness)

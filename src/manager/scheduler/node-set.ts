@@ -61,7 +61,7 @@ export class NodeSet implements Neighbours {
     const state = this.#nodes.get(node.id)
     this.#countKinds(state?.node, node)
     if (state === undefined) this.#addNode(node)
-    else if (countsDifferently(state.node, node)) {
+    else if (affectsScheduling(state.node, node)) {
       state.node = node
       state.eligibilityVersion++
       state.recount()
@@ -236,7 +236,7 @@ export class NodeSet implements Neighbours {
 }
 
 /** Whether a node change can affect scheduling. Changes to its certificate, for example, cannot. */
-function countsDifferently(before: Node, after: Node): boolean {
+function affectsScheduling(before: Node, after: Node): boolean {
   return (
     before.build !== after.build ||
     before.spec !== after.spec ||

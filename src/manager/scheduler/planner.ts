@@ -96,7 +96,7 @@ const tasksPerTurn = 1000
  */
 const maxGroupsToFit = 50
 /** Minimum interval between updates of the scheduling error on a group of pending tasks. */
-const quietMs = 1000
+const errorUpdateIntervalMs = 1000
 
 /**
  * The scheduler's logic, without I/O. It tracks nodes and tasks, and `step` returns batches of decisions. The planner
@@ -627,7 +627,7 @@ export class Planner {
       const ids = [...group.unreported].slice(0, decisionsPerStep)
       for (const id of ids) group.unreported.delete(id)
       if (group.unreported.size === 0) {
-        group.quietUntilMs = nowMs + quietMs
+        group.quietUntilMs = nowMs + errorUpdateIntervalMs
         this.#queue.rest(group)
       }
       return ids.map((taskId) => ({ kind: 'explain', taskId, reason }))

@@ -245,7 +245,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (findLock(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
   const assigned = assignedFields(tx, { ...planInheritance(tx, task, nodeId), ...decision })
-  tx.update('tasks', task.id, { nodeId, ...assigned, ...expectations(tx, task, nodeId) })
+  tx.update('tasks', task.id, { nodeId, ...assigned, ...buildExpectedDataFields(tx, task, nodeId) })
   for (const { id } of volumes) publish(tx, id, node)
   const candidate = tx.tasks.get(decision.aheadOf)
   if (candidate !== undefined) tx.update('tasks', candidate.id, { assignment: { insteadOf: task.id } })
@@ -263,7 +263,7 @@ function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
   if (node === undefined || !volumes.every(({ id }) => canPublish(tx.volumes.get(id), node.id))) return
   tx.update('tasks', task.id, {
     assignment: { insteadOf: undefined, ...(volumes.length > 0 && { volumes }) },
-    ...expectations(tx, task, node.id),
+    ...buildExpectedDataFields(tx, task, node.id),
   })
   for (const { id } of volumes) publish(tx, id, node)
 }
@@ -271,7 +271,7 @@ function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
 /**
  * Returns `Task.data`, which tells the node what it must find in the task's local volumes before it starts the task.
  */
-function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
+function buildExpectedDataFields(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
   const expected = hasLocalMounts(task) ? listExpectedData(tx, task, nodeId) : []
   if (expected.length === 0) return {}
   return { data: { expected, ...(hasNewImage(tx, task) && { hasNewImage: true }) } }

@@ -89,7 +89,7 @@ export class FairQueue {
  * @param spentMs the time that its earlier attempts have taken.
  * @throws {SwarmError} FailedPrecondition after `maxTransferMs`.
  */
-export async function withinLimit<T>(env: Env, transfer: Promise<T>, spentMs = 0): Promise<T> {
+export async function awaitWithinTimeLimit<T>(env: Env, transfer: Promise<T>, spentMs = 0): Promise<T> {
   const ended = Promise.allSettled([transfer])
   if (spentMs < maxTransferMs && (await inTime(env, maxTransferMs - spentMs, ended)) !== undefined)
     return transfer

@@ -7,7 +7,7 @@ import {
   issueNodeCertificate,
   publicKeyDer,
 } from '../../ca/index.js'
-import { firstRoot } from '../../manager/control/root-ca.js'
+import { createFirstRoot } from '../../manager/control/root-ca.js'
 import { withHiddenUrl } from '../../model/cluster/notify-url.js'
 import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
@@ -34,7 +34,7 @@ export async function bootstrapCluster(
   directory: SwarmDirectory,
   plan: InitPlan,
 ): Promise<Bootstrap> {
-  const root = firstRoot(env, plan.caConfig)
+  const root = createFirstRoot(env, plan.caConfig)
   const clusterId = newId(env)
   const key = generateKey(env)
   const certificatePem = issueNodeCertificate(env, createSigner(root.certPem, root.keyPem), {

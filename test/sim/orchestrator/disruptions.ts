@@ -1,6 +1,6 @@
 import { groupBy } from '../../../src/env/group-by.js'
 import { isTiedToNode } from '../../../src/manager/data/mounts.js'
-import { isAdded, isBetweenRuns } from '../../../src/manager/orchestrator/update/budget.js'
+import { isAddedWithRelease, isBetweenRuns } from '../../../src/manager/orchestrator/update/budget.js'
 import type { Service, Task } from '../../../src/model/objects.js'
 import {
   endedByItself,
@@ -64,7 +64,7 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
   const { failureAction, maxFailureRatio } = updateRules(service)
   const isTolerated =
     (failureAction === 'continue' || maxFailureRatio > 0) && live.some(({ restart }) => restart?.failedUpdate)
-  return !isTolerated && !isBetweenRuns(tasks) && !isAdded(service, tasks)
+  return !isTolerated && !isBetweenRuns(tasks) && !isAddedWithRelease(service, tasks)
 }
 
 /** Whether a drain may stop the task without a successor: it can have none, or its service has a task in trouble. */

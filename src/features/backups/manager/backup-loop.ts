@@ -4,7 +4,7 @@ import { backoffMs } from '../../../env/backoff.js'
 import { memoize } from '../../../env/memoize.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
-import { FairQueue, withinLimit } from '../../../manager/transfer/fair-queue.js'
+import { FairQueue, awaitWithinTimeLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups/backups.js'
 import { getCluster, requireCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
@@ -112,7 +112,7 @@ export function createBackupLoop(
       const attempt = new BackupAttempt(context, plan, getNodeId(plan), target, signal)
       let result: AttemptResult
       try {
-        result = await withinLimit(env, attempt.run())
+        result = await awaitWithinTimeLimit(env, attempt.run())
       } catch (error) {
         if (signal.aborted) return
         env.log.warn({ job: id, err: error }, 'backup failed')

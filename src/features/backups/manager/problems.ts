@@ -5,7 +5,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { explainUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { suggestDataWaitRemedies } from '../../../manager/problems/data.js'
-import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
+import { describeUnsafeVersion, updateCommand } from '../../../manager/problems/system-images.js'
 import { backupLabel } from '../../../model/backups/backups.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { formatSecond } from '../../../model/volumes/data-check.js'
@@ -207,5 +207,5 @@ export function findResticWarnings(view: View): readonly Warning[] {
   const command = isFollowed(restic, image)
     ? updateCommand
     : argv('skep backup target', { '--image': followedImage(restic, image) }, '...')
-  return [{ text: `backups run ${unsafeText(restic, version, command)}`, services: [] }]
+  return [{ text: `backups run ${describeUnsafeVersion(restic, version, command)}`, services: [] }]
 }

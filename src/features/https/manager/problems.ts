@@ -10,7 +10,7 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
-import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
+import { describeUnsafeVersion, updateCommand } from '../../../manager/problems/system-images.js'
 import { listGrantsOfKind } from '../../../model/access/access.js'
 import { getHostname, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import {
@@ -306,7 +306,7 @@ export function findProxyWarnings(
     const option = { '--image': followedImage(traefik, image) }
     const ofOwn = isFollowed(traefik, image) ? updateCommand : argv('skep http on', option)
     const command = name === proxyName ? ofOwn : argv('docker service update', option, name)
-    return [{ text: `${name} runs ${unsafeText(traefik, version, command)}`, services: [name] }]
+    return [{ text: `${name} runs ${describeUnsafeVersion(traefik, version, command)}`, services: [name] }]
   }
   return []
 }

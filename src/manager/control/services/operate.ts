@@ -66,7 +66,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
     const needed = distinct([...services, ...dependencies])
     const stopped = needed.filter(({ isStopped }) => isStopped)
     for (const service of stopped) {
-      mustReachFiles(tx, service)
+      checkAnonymousVolumesReachable(tx, service)
       resumeService(tx, service)
     }
     for (const service of needed) {
@@ -100,7 +100,7 @@ export function listRestartedServices(view: View, services: readonly Service[]):
  * Refuses to start a stopped service while the node with its anonymous volumes is down, paused or drained. The task
  * would start on another node, without the data that a stop promises to keep.
  */
-function mustReachFiles(view: View, service: Service): void {
+function checkAnonymousVolumesReachable(view: View, service: Service): void {
   const tasks = view.tasks.by('service', service.id)
   const owner = findLastOwner(tasks)
   const { spec } = (owner && findSuccessorRelease(view, owner)) ?? service

@@ -37,7 +37,7 @@ type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: 
 export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
   // A change of placement alone keeps the current update running, because the tasks that stay on their nodes have not
   // yet shown that their release works.
-  if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, next.spec))
+  if (isUpdating(service) && !isRollingBack(tx, service) && changesOnlyPlacement(service.spec, next.spec))
     return switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   if (isSameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
     return amendUnfinishedRelease(tx, service, next)
@@ -50,7 +50,7 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
   const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
   // A rollback is in progress. Make its target the previous spec, so that a failure of this update does not bring back
   // the release that is being rolled back.
-  if (!isSameRelease(next.spec, service.spec) && isReturning(tx, service))
+  if (!isSameRelease(next.spec, service.spec) && isRollingBack(tx, service))
     return { ...patch, ...keepAsPrevious(service) }
   // The current release is not known to work yet, so a rollback still goes to the one before it.
   if (previousSpec !== undefined && isOnTrial(tx, service, next.spec)) {
@@ -76,7 +76,7 @@ function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<
   if (isPaused(service)) {
     const isScaling = !resumes && changesMode(service, next)
     if (isScaling) replaceFailedReplicas(tx, service, good)
-    patch = { ...patch, ...noteScaling(tx, service, isScaling) }
+    patch = { ...patch, ...planScaledFlag(tx, service, isScaling) }
   }
   // A task that has yet to pull its image needs the new login.
   if (next.registryAuth !== service.registryAuth) {
@@ -114,7 +114,7 @@ function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean 
 }
 
 /** Whether the service, or its stack, is on its way back to an earlier release. */
-function isReturning(tx: Tx, service: Service): boolean {
+function isRollingBack(tx: Tx, service: Service): boolean {
   if (!isUpdating(service)) return false
   return isRollback(service) || findRunningDeployment(tx, getStackName(service))?.attempt.isRollback === true
 }
@@ -138,7 +138,7 @@ function replaceFailedReplicas(tx: Tx, service: Service, good: Service['good']):
  * For a write that leaves an update paused: sets `updateStatus.isScaled` if the write scales the service and every
  * replica has a release that can run. Otherwise clears it.
  */
-function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Service> {
+function planScaledFlag(tx: Tx, service: Service, isScaling: boolean): Patch<Service> {
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
   const canRun = (task: Task | undefined) =>

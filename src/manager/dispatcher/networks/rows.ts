@@ -57,7 +57,7 @@ type Mutable<Row> = { -readonly [Field in keyof Row]: Row[Field] }
 /** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
 
-const isOfMesh = ({ PublishMode }: PortConfig) => PublishMode !== 'host'
+const isMeshPort = ({ PublishMode }: PortConfig) => PublishMode !== 'host'
 
 /** Returns undefined if the network is not an overlay, or is not allocated yet. */
 export function buildNetworkRow(network: Network): DataPathNetwork | undefined {
@@ -173,7 +173,7 @@ function listMeshPorts(task: Task, service: Service): readonly PortConfig[] | un
     !isDeepStrictEqual(task.endpoint.ports, endpoint.ports) &&
     isSameEndpoint(task.endpoint.spec, endpoint.spec)
   const { ports } = isRenumbered ? endpoint : task.endpoint
-  return ports.filter(isOfMesh)
+  return ports.filter(isMeshPort)
 }
 
 /**
@@ -241,7 +241,7 @@ export function buildServiceRow(
 ): DataPathService | undefined {
   const { id, spec, endpoint } = service
   if (endpoint === undefined) return undefined
-  const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
+  const ports = ingress ? [...endpoint.ports, ...kept].filter(isMeshPort) : []
   if (ingress && ports.length === 0) return undefined
 
   const { drainDelayMs: _forManagers, containerName, ...options } = parseNetworkLabels(spec.Labels)

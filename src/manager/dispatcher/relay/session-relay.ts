@@ -299,7 +299,7 @@ export class SessionRelay {
     for (const agent of this.#agents) {
       this.#agents.delete(agent)
       this.#detach(agent)
-      this.#host.serve(greetingAgain(agent.connection, agent.greeting), agent.peer)
+      this.#host.serve(withReplayedHello(agent.connection, agent.greeting), agent.peer)
     }
   }
 }
@@ -316,7 +316,7 @@ function greeting(data: string | Buffer): string {
 }
 
 /** Wraps a connection so that its next listener first receives the `hello` that the relay has already consumed. */
-function greetingAgain(connection: Connection, greeting: string | undefined): Connection {
+function withReplayedHello(connection: Connection, greeting: string | undefined): Connection {
   return {
     send: (data) => connection.send(data),
     get bufferedAmount() {

@@ -12,7 +12,7 @@ import { parseSchedule, type CronSchedule } from '../../../model/services/schedu
 import { startRun, withEndedRun } from '../../policy/cron-runs.js'
 import type { Tx } from '../../../store/transaction.js'
 import { groupByNode, groupBySlot } from '../slot.js'
-import { endText } from '../status/slot-state.js'
+import { describeEndedTask } from '../status/slot-state.js'
 import type { JobView } from './plan.js'
 
 /** Cron jobs are checked at least this often, because timers do not notice when the wall clock jumps. */
@@ -108,7 +108,7 @@ function getRunOutcome(view: JobView, iteration: number): RunOutcome {
   const exitCode = failed.status.container?.exitCode ?? 0
   return {
     result: 'failed',
-    error: endedByItself(failed) ? endText(failed, view) : 'its task was stopped, or lost its node',
+    error: endedByItself(failed) ? describeEndedTask(failed, view) : 'its task was stopped, or lost its node',
     ...(exitCode > 0 && { exitCode }),
   }
 }

@@ -23,7 +23,7 @@ const maxRetries = 4
 const unmeasured = { memoryBytes: 0, obstacle: 'a node did not report its memory' }
 
 /** The safety factor for a new task's memory. It may need more than the old task, and the kernel needs page cache. */
-const margin = 1.1
+const memorySafetyFactor = 1.1
 /**
  * For this long after its start, a new task is assumed to be still growing to the memory use of the task that it
  * replaces.
@@ -105,7 +105,7 @@ function judgeOverlap(view: View, { old, node, source, target }: Survey, nowMs: 
     const isFullyGrown = isRunning(task) && nowMs - statusTimeMs(task) >= growthMs
     if (!isFullyGrown) availableBytes -= growthBytes(view, task, memory)
   }
-  if (memoryBytes * margin <= availableBytes) return { memoryBytes }
+  if (memoryBytes * memorySafetyFactor <= availableBytes) return { memoryBytes }
   return {
     memoryBytes,
     obstacle: `${getHostname(node)} lacks the memory for a second task of ${formatBytes(memoryBytes)}`,

@@ -162,7 +162,7 @@ function findBlockedReason(
   // Prefer the most informative reason: a current error, then an earlier failure, then a plain "is preparing".
   if (waiting?.status.err) return explainWaiting(waiting, facts)
   const failed = findNewestTask(successors.filter(hasFailed))
-  if (failed !== undefined) return endText(failed, facts)
+  if (failed !== undefined) return describeEndedTask(failed, facts)
   return waiting === undefined ? undefined : explainWaiting(waiting, facts)
 }
 
@@ -212,7 +212,7 @@ export function explainWaiting(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>
 }
 
 /** Describes how a task ended, such as `web.1 exited with code 1 on node-2`. */
-export function endText(ended: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
+export function describeEndedTask(ended: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const name = ended.slot === 0 ? ended.serviceAnnotations.name : getSlotName(ended)
   return `${name} ${describeTaskEnd(ended, nodeOf(ended.nodeId))}`
 }
@@ -220,7 +220,7 @@ export function endText(ended: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): str
 const jobHint = 'make it a job if it is meant to end'
 
 function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
-  const text = endText(failed, facts)
+  const text = describeEndedTask(failed, facts)
   if (!isDesired(current)) return `${text}; its restart policy does not start it again`
   const { quickFailures = 0 } = current.restart ?? {}
   if (quickFailures <= 1) return text
@@ -229,7 +229,7 @@ function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
 }
 
 function exitReason(task: Task, facts: SlotFacts): string {
-  return `${endText(task, facts)} and is not restarted: start it with 'skep deploy', or ${jobHint}`
+  return `${describeEndedTask(task, facts)} and is not restarted: start it with 'skep deploy', or ${jobHint}`
 }
 
 function getSlotName({ serviceAnnotations, slot, nodeId }: Task): string {

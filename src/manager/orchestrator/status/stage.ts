@@ -116,7 +116,7 @@ export function isHealthy(service: Service, task: Task, nowMs: number): boolean 
  * check sooner than Docker does. A crash before Docker's first check would fail the update in Docker, so it must fail
  * the update in Skep too.
  */
-export function extraWatchMs(service: Service, task: Task): number {
+export function getExtraMonitorMs(service: Service, task: Task): number {
   if (isMonitored(task) || !isUpdating(service) || isRollback(service)) return 0
   return task.status.container?.passedEarlyMs ?? 0
 }
@@ -169,7 +169,7 @@ function isReachable(task: Task, { nodeOf }: SlotFacts): boolean {
 }
 
 /**
- * Whether an update is still testing its first new task. That task is a canary, or is within its `extraWatchMs`.
+ * Whether an update is still testing its first new task. That task is a canary, or is within its `getExtraMonitorMs`.
  * @param nowMs cluster time.
  */
 export function awaitsFirstTask(view: View, service: Service, nowMs: number): boolean {
@@ -179,7 +179,7 @@ export function awaitsFirstTask(view: View, service: Service, nowMs: number): bo
     .filter((task) => task.specVersion === service.specVersion && servesAsDesired(task))
   for (const task of newTasks) {
     const ranMs = Math.max(0, nowMs - statusTimeMs(task))
-    if (ranMs >= extraWatchMs(service, task)) return false
+    if (ranMs >= getExtraMonitorMs(service, task)) return false
   }
   return newTasks.length > 0
 }

@@ -35,7 +35,7 @@ export function mayStopAnother(view: View, service: Service, isSkipped: (key: st
 
 /** Whether a slot should serve and does not. A failure that the update's settings have tolerated no longer counts. */
 function isDown(service: Service, tasks: readonly Task[]): boolean {
-  if (isAdded(service, tasks)) return false
+  if (isAddedWithRelease(service, tasks)) return false
   const live = tasks.filter(isLive)
   if (live.some(isServing) || isUnplaceable(tasks) || isBetweenRuns(tasks)) return false
   const isTolerated =
@@ -51,7 +51,7 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
  * Whether the write that changed the spec also added this slot by scaling up, and the slot still has its first task.
  * Such a slot has replaced no running task, so it does not count as down.
  */
-export function isAdded({ good, specVersion }: Service, tasks: readonly Task[]): boolean {
+export function isAddedWithRelease({ good, specVersion }: Service, tasks: readonly Task[]): boolean {
   const { Replicas = Infinity } = good?.spec.Mode?.Replicated ?? {}
   const isFirst = (task: Task) =>
     isActiveTask(task) && (task.restart ?? task.rollout?.predecessor) === undefined

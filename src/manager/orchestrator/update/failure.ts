@@ -95,7 +95,7 @@ export function planFailure(
     return pause(service, texts, { state: 'paused', cause })
 
   const previous = withLaterEdits(view, service, previousSpec)
-  const obstacle = obstacleToRollback(view, service, previous)
+  const obstacle = findObstacleToRollback(view, service, previous)
   if (obstacle !== undefined) {
     const ending = `; not rolled back, because ${obstacle}`
     return pause(service, texts, { state: 'paused', cause: { ...cause, text: cause.text + ending }, ending })
@@ -145,7 +145,7 @@ function rollsBack(view: View, service: Service): boolean {
 }
 
 /** Explains why an automatic rollback to `previous` would do harm or cannot work. Undefined if it is safe. */
-function obstacleToRollback(view: View, service: Service, previous: Service['spec']): string | undefined {
+function findObstacleToRollback(view: View, service: Service, previous: Service['spec']): string | undefined {
   const changed = findChangedFiles(view, service, previous)
   if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'

@@ -28,7 +28,7 @@ import { slotKey } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findCurrentTask, mayHaveStarted, getSlotRelease } from '../../policy/current-task.js'
 import { hasDoneItsWork } from '../completion.js'
-import { sameButPlacement } from '../../policy/same-spec.js'
+import { isSameExceptPlacement } from '../../policy/same-spec.js'
 import { hasUnfinishedUpdate, isTaskDirty } from '../dirty.js'
 import { countFailures, isUnstable, lifetimeMs } from '../restart-policy.js'
 import { listFillingTasks } from '../slot.js'
@@ -191,7 +191,7 @@ function isStable(service: Service, task: Task, nowMs: number, skipsMonitor = fa
 function showsSuccess(view: View, service: Service, task: Task, nowMs: number): boolean {
   const { status } = task
   // The history may hold tasks of earlier releases.
-  if (!sameButPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
+  if (!isSameExceptPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
   // At least one earlier task of this slot did not fail quickly.
   const { attempts = 0, quickFailures = 0 } = task.restart ?? {}
   if (attempts > quickFailures) return true

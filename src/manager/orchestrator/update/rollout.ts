@@ -12,7 +12,7 @@ import { isUnstable } from '../restart-policy.js'
 import { isReconnecting, parseSlotKey, getSlotKey, type SlotContext } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { SlotId } from '../task.js'
-import { isAdded, isUnplaceable } from './budget.js'
+import { isAddedWithRelease, isUnplaceable } from './budget.js'
 import {
   isPausedNode,
   firstFailureMs,
@@ -24,7 +24,7 @@ import {
   type RolloutSlot,
   type SlotUpdate,
 } from './slot-update.js'
-import { extraWatchMs } from '../status/stage.js'
+import { getExtraMonitorMs } from '../status/stage.js'
 
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
@@ -127,7 +127,7 @@ export class Rollout {
   readonly #undecided = new Set<string>()
   /** When the latest new task started. */
   #lastStartMs = -Infinity
-  /** When the first new task has lasted for its `extraWatchMs`. The other slots and the monitor period wait for that. */
+  /** When the first new task has lasted for its `getExtraMonitorMs`. The other slots and the monitor period wait for that. */
   #provenAtMs: number | undefined
   /** Whether some slot has served or finished with an up-to-date task. */
   #hasServed = false
@@ -365,7 +365,7 @@ export class Rollout {
     let active = 0
     for (const key of this.#active.keys()) {
       // An added replica stops no old task, so it counts only until the release has served somewhere.
-      if (this.#hasServed && isAdded(view.service, view.tasksOf(key))) continue
+      if (this.#hasServed && isAddedWithRelease(view.service, view.tasksOf(key))) continue
       if (priority === 'down' && this.#yieldsToDownSlot(key, view)) continue
       active++
     }
@@ -459,7 +459,7 @@ export class Rollout {
       if (isUpdating(service))
         this.#provenAtMs = Math.min(
           this.#provenAtMs ?? Infinity,
-          statusTimeMs(task) + extraWatchMs(service, task),
+          statusTimeMs(task) + getExtraMonitorMs(service, task),
         )
     }
   }

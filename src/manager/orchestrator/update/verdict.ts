@@ -35,7 +35,7 @@ import {
   shouldRestart,
 } from '../restart-policy.js'
 import { statusTimeMs, updateRules } from '../spec.js'
-import { extraWatchMs } from '../status/stage.js'
+import { getExtraMonitorMs } from '../status/stage.js'
 import { wouldRevert } from '../../policy/current-task.js'
 
 /** For how long a new service that has not opened its port counts as still starting. */
@@ -141,7 +141,7 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
   // For a task from `skep deploy`, the node measures the monitor period. For any other task, the leader does.
   if (isMonitored(task)) return task.status.isHealthy === true
   if (ranMs === undefined) return false
-  return ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
+  return ranMs >= updateRules(service).monitorMs + getExtraMonitorMs(service, task)
 }
 
 /**

@@ -29,7 +29,7 @@ const nodeFilters = filters.filter(({ dependsOn }) => dependsOn === 'node')
 const loadFilters = filters.filter(({ dependsOn }) => dependsOn === 'load')
 
 /** Whether the node passes the filters that do not depend on its load. */
-export function suits(state: NodeInfo, requirements: Requirements): boolean {
+export function passesNodeFilters(state: NodeInfo, requirements: Requirements): boolean {
   return nodeFilters.every((filter) => passes(filter, state, requirements))
 }
 

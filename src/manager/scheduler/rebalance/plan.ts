@@ -6,7 +6,7 @@ import { formatCount } from '../../../model/text/units.js'
 import { getHostname, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
-import { hasCapacity, suits } from '../filters/index.js'
+import { hasCapacity, passesNodeFilters } from '../filters/index.js'
 import { branchPath } from '../node-class.js'
 import type { NodeSet } from '../node-set.js'
 import type { NodeInfo } from '../node-info.js'
@@ -38,10 +38,10 @@ export interface MoveRules {
 
 /**
  * To even out node load, a task is moved only if the source runs at least this many more tasks than the target. The gap
- * must also be at least the fraction `leastPart` of the source's task count.
+ * must also be at least the fraction `minTaskGapFraction` of the source's task count.
  */
-const leastTasks = 2
-const leastPart = 0.1
+const minTaskGap = 2
+const minTaskGapFraction = 0.1
 /** To balance reservations, the reserved fractions of two nodes must differ by at least this much. */
 const minReservedGap = 0.05
 
@@ -80,7 +80,8 @@ export class MovePlanner {
     // Move tasks only off ready nodes, because an unreachable node cannot be told to stop its task.
     const givers = all.filter(({ node }) => taskOn.has(node.id) && node.status.state === 'ready')
     const takers = all.filter(
-      (state) => this.#isSettled(state) && suits(state, requirements) && hasCapacity(state, requirements),
+      (state) =>
+        this.#isSettled(state) && passesNodeFilters(state, requirements) && hasCapacity(state, requirements),
     )
     // Group the nodes by their spread labels, such as the zone. Within a group, only the fullest source and the
     // emptiest target can make the best move.
@@ -219,7 +220,7 @@ class ServiceView {
     if (this.#requirements.strategy !== 'spread') {
       const a = from.active
       const b = to.active
-      if (a - b < Math.max(leastTasks, Math.ceil(a * leastPart))) return undefined
+      if (a - b < Math.max(minTaskGap, Math.ceil(a * minTaskGapFraction))) return undefined
       return {
         level,
         amount: a - b,

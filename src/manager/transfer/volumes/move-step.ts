@@ -50,7 +50,7 @@ import {
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
-import { mayStartTransfer, ownerOfService, withinLimit, type TransferLimits } from '../fair-queue.js'
+import { mayStartTransfer, ownerOfService, awaitWithinTimeLimit, type TransferLimits } from '../fair-queue.js'
 
 const progressEveryMs = 1000
 const stopPollMs = 100
@@ -100,7 +100,7 @@ export class MoveStep {
     if (hasEnded(move)) return this.#cleanUp()
     try {
       if (move.state === 'installing') await this.#install()
-      else await withinLimit(this.#context.env, this.#advance(), ageMs)
+      else await awaitWithinTimeLimit(this.#context.env, this.#advance(), ageMs)
     } catch (cause) {
       const error = errorText(cause)
       if (hasCode(cause, 'FailedPrecondition')) return this.#write((tx) => abandonMove(tx, move, error))

@@ -8,7 +8,7 @@ import {
   parseCertificate,
   verifyChain,
 } from '../../../../src/ca/index.js'
-import { firstRoot, planNextRootCa } from '../../../../src/manager/control/root-ca.js'
+import { createFirstRoot, planNextRootCa } from '../../../../src/manager/control/root-ca.js'
 import { membersInStore, type ControlContext } from '../../../../src/manager/control/context.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
@@ -112,20 +112,23 @@ test("an invalid root is refused with Docker's error text", async () => {
 })
 
 test('a new swarm creates its own root, or accepts one with its key', () => {
-  const made = firstRoot(env, {})
+  const made = createFirstRoot(env, {})
   assert.equal(parseCertificate(made.certPem).subjectDer.length > 0, true)
-  assert.notEqual(firstRoot(env, { SigningCACert: '', SigningCAKey: '' }).certPem, made.certPem)
+  assert.notEqual(createFirstRoot(env, { SigningCACert: '', SigningCAKey: '' }).certPem, made.certPem)
   const given = { SigningCACert: ours.certPem, SigningCAKey: ours.keyPem }
-  assert.deepEqual(firstRoot(env, given), { certPem: normalizePem(ours.certPem), keyPem: ours.keyPem })
+  assert.deepEqual(createFirstRoot(env, given), { certPem: normalizePem(ours.certPem), keyPem: ours.keyPem })
   assert.throws(
-    () => firstRoot(env, { SigningCAKey: ours.keyPem }),
+    () => createFirstRoot(env, { SigningCAKey: ours.keyPem }),
     /the signing CA cert must also be provided/,
   )
   assert.throws(
-    () => firstRoot(env, { SigningCACert: ours.certPem }),
+    () => createFirstRoot(env, { SigningCACert: ours.certPem }),
     /a new swarm needs the key of its root CA/,
   )
-  assert.throws(() => firstRoot(env, { ...given, SigningCAKey: rsa.keyPem }), /certificate key mismatch/)
+  assert.throws(
+    () => createFirstRoot(env, { ...given, SigningCAKey: rsa.keyPem }),
+    /certificate key mismatch/,
+  )
 })
 
 test('a certificate that is not a CA cannot be cross-signed', async () => {

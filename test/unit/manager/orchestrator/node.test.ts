@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isLostNode } from '../../../../src/model/nodes/node-absence.js'
 import type { Node } from '../../../../src/model/objects.js'
-import { canConnect, mayChangeEligibility } from '../../../../src/manager/orchestrator/node.js'
+import { canJoinOverlays, mayChangeEligibility } from '../../../../src/manager/orchestrator/node.js'
 import { aNode } from './builders.js'
 
 const ready = aNode().status
@@ -39,9 +39,9 @@ test('a node that is down is lost', () => {
 
 test('only nodes on the data path that take new tasks can connect containers', () => {
   const dataPath = { addr: '' }
-  assert.equal(canConnect(undefined), false)
-  assert.equal(canConnect(aNode()), false)
-  assert.equal(canConnect(aNode('n', { dataPath })), true)
-  assert.equal(canConnect(aNode('n', { dataPath, spec: {} })), true)
-  assert.equal(canConnect(aNode('n', { dataPath, spec: { Availability: 'pause' } })), false)
+  assert.equal(canJoinOverlays(undefined), false)
+  assert.equal(canJoinOverlays(aNode()), false)
+  assert.equal(canJoinOverlays(aNode('n', { dataPath })), true)
+  assert.equal(canJoinOverlays(aNode('n', { dataPath, spec: {} })), true)
+  assert.equal(canJoinOverlays(aNode('n', { dataPath, spec: { Availability: 'pause' } })), false)
 })
