@@ -23,7 +23,7 @@ const defaultTimeoutMs = 60_000
  * @param socketPath returns the socket's current path. It is called per request, because the migration moves dockerd's
  * socket.
  */
-export function apiAt(socketPath: () => string): DockerApi {
+export function createDockerApi(socketPath: () => string): DockerApi {
   const client = () => new DaemonClient(`unix://${socketPath()}`)
   return {
     async get(path, shape) {

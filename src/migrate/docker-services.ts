@@ -19,7 +19,7 @@ import {
   constrainToPlacement,
   specForRestart,
 } from './plan/placements.js'
-import { dropsOldTasks, restoresUnplaced, type ServiceSpecs } from './plan/previous-specs.js'
+import { dropsOldTasks, canRestoreBeforePlacement, type ServiceSpecs } from './plan/previous-specs.js'
 import type { ServicePlacement } from './protocol.js'
 import {
   isActive,
@@ -77,7 +77,7 @@ export class DockerServices {
       // Scaling to zero would stop the tasks that still run, or make the replicas mount other volumes.
       const keepsSlots = !isSpread(placement) && (this.#order.saved.isEarly || isRenumbered(placement))
       if (!keepsSlots) await this.#empty(placement, Spec)
-      if (!isSpread(placement) && !keepsSlots && restoresUnplaced(specs))
+      if (!isSpread(placement) && !keepsSlots && canRestoreBeforePlacement(specs))
         return this.#once('previous', placement, () => this.#restorePrevious(placement, false))
       await this.#update(placement, Spec)
       if (keepsSlots) await this.#settles(placement)

@@ -5,7 +5,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it, type TestContext } from 'node:test'
 import { certificateIdentity, parseCertificate, parseUnlockKey } from '../../src/ca/index.js'
-import { apiAt } from '../../src/migrate/docker-api.js'
+import { createDockerApi } from '../../src/migrate/docker-api.js'
 import { readDockerAddresses, readDockerKeys } from '../../src/migrate/docker-state/node-files.js'
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
 import { readUnlockKey, readSwarmObjects } from '../../src/migrate/swarm-objects.js'
@@ -42,7 +42,7 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
   const dockerd = await Dockerd.start({ version })
   const docker = new DockerCli(dockerd.host)
   t.after(() => Promise.resolve(docker.dispose()).then(() => dockerd.stop()))
-  const api = apiAt(() => dockerd.socketPath)
+  const api = createDockerApi(() => dockerd.socketPath)
   const directory = join(dockerd.dir, 'data/swarm')
   const snapshots = () => systemFiles.list(join(directory, 'raft/snap-v3-encrypted'))
   assert.equal(readDockerKeys(systemFiles, directory, undefined), undefined)

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemFiles } from '../../src/env/system-files.js'
-import { apiAt } from '../../src/migrate/docker-api.js'
+import { createDockerApi } from '../../src/migrate/docker-api.js'
 import { readDockerKeys } from '../../src/migrate/docker-state/node-files.js'
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
 import { readTaskData } from '../../src/migrate/host/containers.js'
@@ -29,7 +29,7 @@ for (const version of dockerVersions) {
     t.after(() => Promise.resolve(docker.dispose()).then(() => dockerd.stop()))
     await docker.ok('swarm init --advertise-addr 10.200.0.2')
     const objects = await createOddSwarm(dockerd, docker, version)
-    const data = await readTaskData(apiAt(() => dockerd.socketPath))
+    const data = await readTaskData(createDockerApi(() => dockerd.socketPath))
     if (version === '28.5' && process.env['SKEP_TEST_RECORD'] === '1')
       writeFileSync(
         new URL('../odd-swarm.json', import.meta.url),

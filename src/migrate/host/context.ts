@@ -4,7 +4,7 @@ import type { IoEnv } from '../../env/io.js'
 import { dockerSocket, movedDockerSocket } from '../../model/services/docker-socket.js'
 import { Shape } from '../../model/validation/shape.js'
 import { isSocketOn } from '../../systemd/daemons.js'
-import { apiAt, type DockerApi } from '../docker-api.js'
+import { createDockerApi, type DockerApi } from '../docker-api.js'
 import type { MigrationSettings } from '../protocol.js'
 import { SwarmDirectories } from './directories.js'
 import { readJournal } from './journal.js'
@@ -36,8 +36,8 @@ const retryMs = 1000
 
 /** Builds the host context. Waits for dockerd to report its data root, unless the migration journal already has it. */
 export async function openHost(env: IoEnv, settings: MigrationSettings): Promise<HostContext> {
-  const dockerd = apiAt(() => (isSocketOn() ? movedDockerSocket : dockerSocket))
-  const skepd = apiAt(() => settings.skepdSocket)
+  const dockerd = createDockerApi(() => (isSocketOn() ? movedDockerSocket : dockerSocket))
+  const skepd = createDockerApi(() => settings.skepdSocket)
   let dockerRoot = readJournal(env.files, settings.directory)?.dockerRoot
   while (dockerRoot === undefined) {
     try {

@@ -62,7 +62,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'stop-tasks'(host, plan) {
-    await amend(host, { hasStoppedTasks: true })
+    await updateJournal(host, { hasStoppedTasks: true })
     await stopContainers(host, plan)
   },
 
@@ -216,7 +216,7 @@ async function stopContainers(host: HostContext, plan: MigrationPlan): Promise<v
     requireJournal(host).suspended,
     (await surveyStandalone(dockerd)).containers,
   )
-  await amend(host, { suspended })
+  await updateJournal(host, { suspended })
   await Promise.all([removeTasks(dockerd, plan.graceSeconds), suspendStandalone(dockerd, suspended)])
 }
 
@@ -229,7 +229,7 @@ async function resumeContainers(
   const { suspended, started } = requireJournal(host)
   const swarm = goal === 'undo' ? dockerd : skepd
   const { running, warnings } = await resumeInOrder(env, dockerd, swarm, suspended.filter(isDue))
-  await amend(host, {
+  await updateJournal(host, {
     suspended: suspended.filter((container) => !isDue(container)),
     started: [...started, ...running],
   })
@@ -265,6 +265,6 @@ function requireJournal({ env, settings }: HostContext): HostJournal {
 }
 
 /** Updates fields of this host's journal on disk. */
-function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
+function updateJournal(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
   return writeJournal(host.env.files, host.settings.directory, { ...requireJournal(host), ...changes })
 }

@@ -41,7 +41,7 @@ export function previousSpecRule({
  * requires the update back to the current spec to create every task, because Docker never schedules a pending task that
  * an update has left in place.
  */
-export function restoresUnplaced({ Spec, PreviousSpec }: Required<ServiceSpecs>): boolean {
+export function canRestoreBeforePlacement({ Spec, PreviousSpec }: Required<ServiceSpecs>): boolean {
   const replicas = Spec.Mode?.Replicated?.Replicas ?? 0
   if (replicas === 0 || PreviousSpec.Mode?.Replicated?.Replicas === 0) return true
   return (

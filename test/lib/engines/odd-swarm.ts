@@ -1,4 +1,4 @@
-import { apiAt } from '../../../src/migrate/docker-api.js'
+import { createDockerApi } from '../../../src/migrate/docker-api.js'
 import { readSwarmObjects, type SwarmObjects } from '../../../src/migrate/swarm-objects.js'
 import type { DockerCli } from '../clients/docker-cli.js'
 import type { DockerVersion } from './docker-versions.js'
@@ -69,7 +69,7 @@ export async function createOddSwarm(
 
 function untilAtRest(dockerd: Dockerd, expected: Readonly<Record<string, string>>): Promise<SwarmObjects> {
   return eventually('the tasks to come to rest', async () => {
-    const objects = await readSwarmObjects(apiAt(() => dockerd.socketPath))
+    const objects = await readSwarmObjects(createDockerApi(() => dockerd.socketPath))
     for (const { ID, Spec, UpdateStatus } of objects.services) {
       // Docker 20.10 sometimes gives a task of `dual` a wrong address, ends the task, and tries again.
       const tasks = objects.tasks.filter(
