@@ -51,7 +51,7 @@ import { resign, createRoleLoop } from './members/role-manager.js'
 import { createRootRotationLoop, clusterTlsInfo, listUnconvergedNodes } from './ca/root-rotation.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
-import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
+import { createDataInspector, createOldDataMarker } from '../wire/calls/inspect-data.js'
 import type { WhyUnreachable } from './policy/reachable-manager.js'
 import { createRetiredFilesLoop } from './retired-files-loop.js'
 import { createVersionLoop } from './version-loop.js'
@@ -436,13 +436,13 @@ export class Manager implements ManagerContext {
       createAllocatorLoop,
       createSchedulerLoop,
       createRebalancerLoop,
-      createDataSearchLoop(inspectThrough(env, getCallee)),
+      createDataSearchLoop(createDataInspector(env, getCallee)),
       createVolumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
-      createDataLocateLoop(inspectThrough(env, getCallee)),
-      createDataReleaseLoop(inspectThrough(env, getCallee)),
-      createIdleDataLoop(inspectThrough(env, getCallee)),
-      createKeptVolumeLoop(inspectThrough(env, getCallee)),
-      createDataMarkLoop(markThrough(getCallee)),
+      createDataLocateLoop(createDataInspector(env, getCallee)),
+      createDataReleaseLoop(createDataInspector(env, getCallee)),
+      createIdleDataLoop(createDataInspector(env, getCallee)),
+      createKeptVolumeLoop(createDataInspector(env, getCallee)),
+      createDataMarkLoop(createOldDataMarker(getCallee)),
       createFirstFailureLoop((...request) => this.logs(...request)),
       createOverlapLoop((nodeId, taskId, signal) =>
         getCallee(nodeId).call(overlapCall, { taskId }, { signal }),

@@ -93,17 +93,17 @@ function getRange(format = ''): { readonly minimum: number; readonly maximum: nu
  * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields can do harm: Go
  * ignores case when it decodes JSON, so a client would read a stray `targetport` as `TargetPort`.
  */
-export function plain(schema: TSchema, value: unknown): unknown {
-  return plainValue(schema, value)
+export function sanitize(schema: TSchema, value: unknown): unknown {
+  return sanitizeValue(schema, value)
 }
 
 /** Sanitizes a value recursively. It copies only what changes, because nearly all messages are already clean. */
-function plainValue(schema: SchemaNode, value: unknown): unknown {
+function sanitizeValue(schema: SchemaNode, value: unknown): unknown {
   if (typeof value === 'string') return schema.multiline === true ? printableLines(value) : printable(value)
   if (typeof value !== 'object' || value === null) return value
   if (!Array.isArray(value))
-    return plainObject(findVariant(schema, value), value as Readonly<Record<string, unknown>>)
-  const items = value.map((item) => plainValue(schema.items ?? {}, item))
+    return sanitizeObject(findVariant(schema, value), value as Readonly<Record<string, unknown>>)
+  const items = value.map((item) => sanitizeValue(schema.items ?? {}, item))
   return items.every((item, index) => item === value[index]) ? value : items
 }
 
@@ -113,7 +113,7 @@ function findVariant(schema: SchemaNode, value: object): SchemaNode {
   return schema.anyOf?.find(({ properties }) => properties?.['kind']?.const === value.kind) ?? schema
 }
 
-function plainObject(
+function sanitizeObject(
   { properties, additionalProperties }: SchemaNode,
   fields: Readonly<Record<string, unknown>>,
 ): unknown {
@@ -123,7 +123,7 @@ function plainObject(
   for (const name of Object.keys(fields)) {
     const schema = properties === undefined ? inner : ownValue(properties, name)
     const plainName = properties === undefined ? printable(name) : name
-    const field = schema && plainValue(schema, fields[name])
+    const field = schema && sanitizeValue(schema, fields[name])
     if (schema !== undefined) kept.push([plainName, field])
     isSame &&= plainName === name && field === fields[name]
   }

@@ -2,7 +2,7 @@ import type { TSchema } from 'typebox'
 import { badRequest } from '../model/errors.js'
 import { tryParseJson } from '../model/text/json.js'
 import { Shape } from '../model/validation/shape.js'
-import { maxDescriptionBytes, plain } from './bounds.js'
+import { maxDescriptionBytes, sanitize } from './bounds.js'
 import { checkJsonWeight, jsonWeight } from './json-weight.js'
 import {
   agentMessageSchemas,
@@ -38,7 +38,7 @@ export function decodeAgentMessage(text: string): AgentMessage | undefined {
   if (decoded === undefined) return undefined
   const { type } = decoded.value as AgentMessage
   if (type === 'hello' || type === 'description') checkDescription(text)
-  return plain(decoded.schema, decoded.value) as AgentMessage
+  return sanitize(decoded.schema, decoded.value) as AgentMessage
 }
 
 /**

@@ -4,7 +4,7 @@ import type { LogBatch, LogPosition, LogSource, LogStart, LogStarts } from '../m
 import { badRequest, type SwarmError } from '../model/errors.js'
 import { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/index.js'
-import { plain } from './bounds.js'
+import { sanitize } from './bounds.js'
 import { checkJsonWeight } from './json-weight.js'
 
 /**
@@ -105,7 +105,10 @@ export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame 
   const content = tryParseJson(logFrameHeader(frame))
   if (content === undefined) throw malformed('the header is no JSON')
   if (!header.validate(content)) throw malformed('unknown header')
-  const { subscriptionId, count, sources, positions, absent } = plain(HeaderSchema, content) as typeof content
+  const { subscriptionId, count, sources, positions, absent } = sanitize(
+    HeaderSchema,
+    content,
+  ) as typeof content
   if (count > maxMessages) throw malformed('too many messages')
   let dataAt = headEnd + count * recordBytes
   if (dataAt > frame.length) throw malformed('messages are cut off')

@@ -43,7 +43,7 @@ import {
   type BackupTargetSchema,
 } from '../../routes/schema/backups.js'
 import type { View } from '../../store/schema.js'
-import { inspectThrough } from '../../wire/calls/inspect-data.js'
+import { createDataInspector } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
 import {
   awaitsStart,
@@ -140,7 +140,7 @@ export function registerBackupRoutes(
       )
     if (as === '' && body.replace !== true) {
       const { mustBeLost } = await import('./manager/survivors.js')
-      const inspect = inspectThrough(env, (id) => swarm.getCallee(id))
+      const inspect = createDataInspector(env, (id) => swarm.getCallee(id))
       await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
     }
     const part = {

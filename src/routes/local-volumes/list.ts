@@ -18,7 +18,7 @@ import { getHostname, type LocalVolume, type Node } from '../../model/objects.js
 import { listBackups, findCopy, isUnknown, listTasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import { findActiveMove } from '../../manager/data/moves.js'
-import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
+import { createDataInspector, type InspectData } from '../../wire/calls/inspect-data.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
 import { groupBy } from '../../env/group-by.js'
@@ -181,5 +181,5 @@ function explainAbsence(copy: LocalVolume, report: NodeReport | undefined): Row[
 
 /** Returns the function with which a route asks a node about its volumes and paths. */
 export function createInspector(env: Env, access: RequestAccess): InspectData {
-  return inspectThrough(env, (nodeId) => access.getCallee(nodeId))
+  return createDataInspector(env, (nodeId) => access.getCallee(nodeId))
 }

@@ -14,7 +14,7 @@ export type InspectData = (
 ) => Promise<readonly DataFacts[] | undefined>
 
 /** Returns an `InspectData` that calls the nodes through `getCallee`. */
-export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
+export function createDataInspector(env: Env, getCallee: CalleeOf): InspectData {
   return async (node, names) => {
     const { id, status } = node
     if (status.state !== 'ready') return undefined
@@ -36,7 +36,7 @@ export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
  */
 export type MarkOld = (node: Node, name: VolumeName, oldSinceMs: number) => Promise<unknown>
 
-export function markThrough(getCallee: CalleeOf): MarkOld {
+export function createOldDataMarker(getCallee: CalleeOf): MarkOld {
   return (node, name, oldSinceMs) =>
     getCallee(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), oldSinceMs })
 }

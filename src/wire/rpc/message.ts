@@ -4,7 +4,7 @@ import { Type, type TSchema } from 'typebox'
 import { errorCodes, SwarmError, parseDetails } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'
 import type { Spec } from '../../model/spec/index.js'
-import { plain } from '../bounds.js'
+import { sanitize } from '../bounds.js'
 import { jsonWeight, maxJsonWeight } from '../json-weight.js'
 
 /** The payload of a `Failure` frame. */
@@ -56,6 +56,6 @@ export function parseHostileMessage<S extends TSchema>(
   shape: Shape<S>,
   payload: Buffer,
 ): Spec<S> | undefined {
-  const value = plain(shape.schema, parseMessage(shape, payload, maxJsonWeight))
+  const value = sanitize(shape.schema, parseMessage(shape, payload, maxJsonWeight))
   return value !== undefined && shape.validate(value) ? value : undefined
 }
