@@ -124,7 +124,7 @@ export function collectBindFacts(
  * Returns stubs for a user with the `deploy` role, who may not inspect the nodes' files. The stubs report no node's
  * paths, so bind mounts stay on the nodes that earlier deployments chose.
  */
-export function withoutNodePaths(
+export function stubNodePathFacts(
   api: DockerClient,
   nodeId: string,
 ): Pick<BindFacts, 'compare' | 'findPaths'> {

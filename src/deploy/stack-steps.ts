@@ -9,7 +9,7 @@ import { findServicesWithData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { listDeployedDataMounts } from '../compose/stack/local-data.js'
-import { collectBindFacts, withoutNodePaths } from './bind-facts.js'
+import { collectBindFacts, stubNodePathFacts } from './bind-facts.js'
 import type { DeployContext } from './context.js'
 import type { DeployStep } from './draft.js'
 import { checkExistingVolumes } from './existing-volumes.js'
@@ -39,7 +39,7 @@ export const checkVolumes: DeployStep = async ({ services }, { api, project, cur
 /** Pins services to one node if they assume a single host, as in Compose. See `pinToOneHost`. */
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   const { known, managerId, isOneHost } = context
-  const withExistingData = await findServicesWithData(services, managerId, planFiles(context))
+  const withExistingData = await findServicesWithData(services, managerId, getBindFacts(context))
   const placed = pinToOneHost(services, [...known.deployed, ...withExistingData], managerId)
   return isOneHost ? { ...placed, notes: [] } : placed
 }
@@ -49,7 +49,7 @@ export const placeFiles: DeployStep = async (draft, context) => {
   const { paths, secrets, leaveData, ...placed } = await placeBinds(
     context.project,
     draft.services,
-    planFiles(context),
+    getBindFacts(context),
     context.isOneHost,
   )
   return {
@@ -125,15 +125,15 @@ export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneH
 export const tieByData: DeployStep = async (draft, context) => {
   const dataMounts = draft.services.filter(isPinnedToHost).flatMap(listDeployedDataMounts)
   const bindPaths = dataMounts.filter(({ type }) => type === 'bind').map(({ source }) => source)
-  const nodes = bindPaths.length === 0 ? [] : await planFiles(context).findPaths(bindPaths)
+  const nodes = bindPaths.length === 0 ? [] : await getBindFacts(context).findPaths(bindPaths)
   const sharedPaths = nodes.flatMap(({ shared = [] }) => shared)
   const { services, dataNodes } = convertPinsToDataNodes(draft.services, sharedPaths)
   return { services, dataNodes: [...draft.dataNodes, ...dataNodes] }
 }
 
-function planFiles({ api, files, known, options, isDeployer, managerId }: DeployContext) {
+function getBindFacts({ api, files, known, options, isDeployer, managerId }: DeployContext) {
   return {
     ...collectBindFacts(api, files, known, options.leaveData ?? []),
-    ...(isDeployer && withoutNodePaths(api, managerId)),
+    ...(isDeployer && stubNodePathFacts(api, managerId)),
   }
 }

@@ -26,23 +26,23 @@ function ask(question: TranslatorQuestion): Promise<EngineResponse> {
 }
 
 /** Limits notes and warnings. They quote the model's keys, so a small model could otherwise make skepd buffer megabytes. */
-const most = { remarks: 200, characters: 2000 }
+const remarkLimits = { remarks: 200, characters: 2000 }
 
 /** Shortens a long message by cutting out the middle, because it starts with a Compose key and ends with the reason. */
 function clip(text: string): string {
-  const half = most.characters / 2
-  return text.length <= most.characters ? text : `${text.slice(0, half)}…${text.slice(-half)}`
+  const half = remarkLimits.characters / 2
+  return text.length <= remarkLimits.characters ? text : `${text.slice(0, half)}…${text.slice(-half)}`
 }
 
 function withShortRemarks({ notes, warnings, ...rest }: Translation): Translation {
-  const omitted = Math.max(0, warnings.length - most.remarks)
+  const omitted = Math.max(0, warnings.length - remarkLimits.remarks)
   return {
     ...rest,
     notes: notes
-      .slice(0, most.remarks)
+      .slice(0, remarkLimits.remarks)
       .map(({ serviceName, text }) => ({ serviceName: clip(serviceName), text: clip(text) })),
     warnings: [
-      ...warnings.slice(0, most.remarks).map(clip),
+      ...warnings.slice(0, remarkLimits.remarks).map(clip),
       ...(omitted > 0 ? [`${omitted} more warnings are left out`] : []),
     ],
   }
