@@ -11,7 +11,7 @@ import { checkProject, resolvedSchema } from './schema.js'
 import {
   asMapping,
   isMapping,
-  ofMappings,
+  forMappings,
   PathRules,
   asText,
   without,
@@ -38,7 +38,10 @@ export function readResolved(json: Value, stack: string): Project {
   if (sent['services'] === undefined)
     throw new ComposeError('is required', ['services'], undefined, 'missing')
   const warnings: string[] = []
-  const { tree } = [longForms, withoutMachine, renaming(written, stack, warnings)].reduce(applyRules, written)
+  const { tree } = [longForms, userMachineRules, renaming(written, stack, warnings)].reduce(
+    applyRules,
+    written,
+  )
   const complete = completeModel(tree, stack)
   // Compose leaves out the services of inactive profiles, but not the optional dependencies on them.
   const optional = Object.values(complete.services)
@@ -67,14 +70,14 @@ const unescaped: Rewrite = (value, path) => {
 /** Undoes the changes that Compose makes when it prints a model. */
 const asWritten = new PathRules<Rewrite>({
   // Compose leaves out limits that are zero.
-  'services.*.ulimits.*': ofMappings((limit) => ({ soft: 0, hard: 0, ...limit })),
+  'services.*.ulimits.*': forMappings((limit) => ({ soft: 0, hard: 0, ...limit })),
   // Compose prints these keys capitalized, which its own schema refuses.
-  'services.*.blkio_config.*.*': ofMappings((device) =>
+  'services.*.blkio_config.*.*': forMappings((device) =>
     Object.fromEntries(Object.entries(device).map(([key, value]) => [key.toLowerCase(), value])),
   ),
   // Compose fills in the default target. Remove it, because another spelling of the same path would change the spec and
   // restart the tasks.
-  'services.*.secrets.*': ofMappings((secret) =>
+  'services.*.secrets.*': forMappings((secret) =>
     secret['target'] === `/run/secrets/${asText(secret['source'])}` ? without(secret, ['target']) : secret,
   ),
 })
@@ -85,7 +88,7 @@ function refuse(text: string): never {
 
 const unresolved = () => refuse("is not resolved: send the output of 'docker compose config --format json'")
 
-function mustBeOfNode(path: Value | undefined): void {
+function mustBeNodePath(path: Value | undefined): void {
   if (!/^(\/|\{\{)/.test(asText(path) ?? ''))
     refuse(
       'needs files of your machine: write the absolute path on a node, or use a named volume or a config',
@@ -93,7 +96,7 @@ function mustBeOfNode(path: Value | undefined): void {
 }
 
 /** Refuses the keys that need the user's machine, and drops those that Compose has already resolved there. */
-const withoutMachine = new PathRules<Rewrite>({
+const userMachineRules = new PathRules<Rewrite>({
   include: unresolved,
   'services.*.extends': unresolved,
   'services.*.env_file': unresolved,
@@ -108,12 +111,12 @@ const withoutMachine = new PathRules<Rewrite>({
     // Compose keeps `label_file` in its output even after it has copied the file's entries to `labels`.
     return service['labels'] === undefined ? service : without(service, ['label_file'])
   },
-  'services.*.volumes.*': ofMappings((mount) => {
-    if (mount['type'] === 'bind') mustBeOfNode(mount['source'])
+  'services.*.volumes.*': forMappings((mount) => {
+    if (mount['type'] === 'bind') mustBeNodePath(mount['source'])
     return without(mount, ['x-origin'])
   }),
-  'volumes.*.driver_opts': ofMappings((options) => {
-    if (options['o'] === 'bind') mustBeOfNode(options['device'])
+  'volumes.*.driver_opts': forMappings((options) => {
+    if (options['o'] === 'bind') mustBeNodePath(options['device'])
     return options
   }),
 })

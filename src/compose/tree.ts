@@ -49,7 +49,7 @@ export class PathRules<T> {
 export type Rewrite = (value: Value, path: Path) => Value
 
 /** Returns a rule that applies `change` to mappings, and leaves other values unchanged. */
-export function ofMappings(change: (mapping: Mapping) => Value): Rewrite {
+export function forMappings(change: (mapping: Mapping) => Value): Rewrite {
   return (value) => (isMapping(value) ? change(value) : value)
 }
 

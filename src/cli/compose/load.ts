@@ -9,7 +9,7 @@ import {
   isList,
   isMapping,
   getMappingAt,
-  ofMappings,
+  forMappings,
   PathRules,
   asText,
   asTexts,
@@ -234,13 +234,13 @@ function fromVariables(environment: Environment): PathRules<Rewrite> {
   const lookup = createLookup(environment)
   const fillValues = (variables: Mapping) =>
     mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
-  const withContent = ofMappings((source) => {
+  const withContent = forMappings((source) => {
     const content = lookup(asText(source['environment']) ?? '')
     return content === undefined ? source : { ...source, content }
   })
   return new PathRules({
-    'services.*.environment': ofMappings(fillValues),
-    'services.*.build': ofMappings((build) => {
+    'services.*.environment': forMappings(fillValues),
+    'services.*.build': forMappings((build) => {
       const args = Object.entries(fillValues(getMappingAt(build, 'args'))).filter(
         ([, value]) => value !== null,
       )

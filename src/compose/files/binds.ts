@@ -119,12 +119,12 @@ export function getConstraints({ TaskTemplate: task }: ServiceSpec): readonly st
 }
 
 /** Whether a constraint names the node of the service. */
-export function isPlaced(spec: ServiceSpec): boolean {
+export function isConstrainedToNode(spec: ServiceSpec): boolean {
   return listRequiredNodes(spec).length > 0
 }
 
 /** Whether a service is meant to run on many nodes, where each task uses the files of its own node. */
-export function spreads(spec: ServiceSpec): boolean {
+export function runsOnManyNodes(spec: ServiceSpec): boolean {
   return isGlobal(spec) || withLocalDataLabels(spec).Labels?.['skep.volume-copies'] === 'per-node'
 }
 

@@ -9,13 +9,13 @@ import { listDeployedDataMounts } from '../stack/local-data.js'
 import {
   createsSource,
   getConstraints,
-  isPlaced,
+  isConstrainedToNode,
   isScratchBind,
   isWritable,
   mountsSource,
   buildNodeMount,
   overlap,
-  spreads,
+  runsOnManyNodes,
   type Bind,
   type BindDecision,
 } from './binds.js'
@@ -104,7 +104,7 @@ async function chooseManagerForNewPath(
   facts: BindFacts,
   projectDirectory: string,
 ): Promise<NodeRef | undefined> {
-  if (writers.some((bind) => isScratchBind(bind) || spreads(bind.service))) return undefined
+  if (writers.some((bind) => isScratchBind(bind) || runsOnManyNodes(bind.service))) return undefined
   const isMounted = facts.deployed.some(({ spec }) => mountsSource(spec, path))
   if (isMounted || findDataAtPath(path, [...facts.deployed, ...facts.others]).length > 0) return undefined
 
@@ -137,9 +137,9 @@ async function findDataNode(
 ): Promise<NodeRef | undefined> {
   const { service, source } = reader
   const services = [service, ...writers.map((writer) => writer.service)]
-  if (source === '/' || isWritable(reader) || isPlaced(service)) return undefined
+  if (source === '/' || isWritable(reader) || isConstrainedToNode(service)) return undefined
   // With scratch mounts and services that run on many nodes, each node has its own files, so there is no single node.
-  if ([reader, ...writers].some(isScratchBind) || services.some(spreads)) return undefined
+  if ([reader, ...writers].some(isScratchBind) || services.some(runsOnManyNodes)) return undefined
   const isOwnWriter = writers.length > 0 && writers.every((writer) => writer.service === service)
   if (isOwnWriter) return undefined
 

@@ -16,7 +16,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { listDeployedDataMounts } from '../stack/local-data.js'
 import {
-  isPlaced,
+  isConstrainedToNode,
   isBlank,
   isWritable,
   getMounts,
@@ -24,7 +24,7 @@ import {
   overlap,
   type ProjectBind,
   type Bind,
-  spreads,
+  runsOnManyNodes,
 } from './binds.js'
 import type { BindFacts } from './facts.js'
 
@@ -86,7 +86,7 @@ export async function locate(
   projectDirectory: string,
 ): Promise<BindLocation> {
   let binds = group
-  if (await takesOwnFiles(group, written, facts))
+  if (await shouldUseCheckoutFiles(group, written, facts))
     binds = group.map((bind) => ({ ...bind, nodePath: bind.source }))
 
   const data = binds.flatMap(({ nodePath }) => written(nodePath))
@@ -143,7 +143,7 @@ async function locateNewDirectory(
     return { binds, nodeId, text: `is created on ${hostname}, where all services that share it run` }
 
   const text = 'is created on the node of the first task'
-  if (!isOnManager || binds.some(({ service }) => spreads(service))) return { binds, text }
+  if (!isOnManager || binds.some(({ service }) => runsOnManyNodes(service))) return { binds, text }
   const obstacle = await findObstacleOnNode(binds, { nodeId, hostname }, facts)
   if (obstacle !== undefined) return { binds, isWarning: true, text: `${text}, because ${obstacle}` }
   return { binds, nodeId, text: `is created on ${hostname}, so the service runs there` }
@@ -195,7 +195,7 @@ async function needsOtherNode(
  * This is possible only if `skep deploy` runs on the manager.
  * @throws {ComposeError} if the checkout has files, the earlier path has data, and the user has not chosen one.
  */
-async function takesOwnFiles(
+async function shouldUseCheckoutFiles(
   group: readonly NodeBind[],
   written: (nodePath: string) => readonly WrittenPath[],
   facts: BindFacts,
@@ -283,7 +283,7 @@ function findMountingServices(binds: readonly NodeBind[], { deployed }: BindFact
 function needsOneNode(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every((bind) => isWritable(bind) && bind.source === group[0]?.source)
-  return services.length > 1 && !hasOnePath && !services.every(isPlaced)
+  return services.length > 1 && !hasOnePath && !services.every(isConstrainedToNode)
 }
 
 /** A service's named volume that bind-mounts a project directory via `driver_opts`. It ties the service to one node. */

@@ -5,7 +5,7 @@ import { exposeLabel } from '../../model/stacks/container-names.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, HealthCheckModel, ServiceModel } from '../model.js'
 import { toMounts } from './mounts.js'
-import { filled, present } from './present.js'
+import { undefinedIfEmpty, omitUndefined } from './present.js'
 
 /** Returns the container spec of a service, with the same fields as Docker's CLI would send. */
 export function toContainerSpec(service: ServiceModel, model: ComposeModel): ContainerSpec {
@@ -15,18 +15,18 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   const secrets = toFileReferences(service, model, 'secrets')
   const configs = toFileReferences(service, model, 'configs')
   const expose = [...new Set(service.expose)].sort().join()
-  return present<ContainerSpec>({
+  return omitUndefined<ContainerSpec>({
     Image: addDefaultTag(service.image ?? ''),
     Labels: { ...service.labels, ...(expose && { [exposeLabel]: expose }), [stackLabel]: model.name },
     Command: toCommand(service),
-    Args: filled(service.command ?? undefined),
+    Args: undefinedIfEmpty(service.command ?? undefined),
     Hostname: service.hostname,
-    Env: filled(toEnv(service)),
+    Env: undefinedIfEmpty(toEnv(service)),
     Dir: service.working_dir,
     User: service.user,
     Groups: service.group_add,
     Privileges: {
-      ...(service.credential_spec && { CredentialSpec: present({ Config, File: file, Registry }) }),
+      ...(service.credential_spec && { CredentialSpec: omitUndefined({ Config, File: file, Registry }) }),
       NoNewPrivileges: false,
     },
     Init: service.init,
@@ -34,19 +34,20 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
     TTY: service.tty,
     OpenStdin: service.stdin_open,
     ReadOnly: service.read_only,
-    Mounts: filled(toMounts(service, model)),
+    Mounts: undefinedIfEmpty(toMounts(service, model)),
     StopGracePeriod: toNanos(service.stop_grace_period),
-    Healthcheck: service.healthcheck === undefined ? undefined : filled(toHealthConfig(service.healthcheck)),
+    Healthcheck:
+      service.healthcheck === undefined ? undefined : undefinedIfEmpty(toHealthConfig(service.healthcheck)),
     // `host=address` becomes `address host`, as in `/etc/hosts`.
     Hosts: service.extra_hosts?.map((host) => host.replace(/^([^=]+)=(.+)$/, '$2 $1')),
-    DNSConfig: filled(toDnsConfig(service)),
-    Secrets: filled(secrets.map(({ name, File }) => ({ File, SecretName: name }))),
-    Configs: filled(configs.map(({ name, File }) => ({ File, ConfigName: name }))),
+    DNSConfig: undefinedIfEmpty(toDnsConfig(service)),
+    Secrets: undefinedIfEmpty(secrets.map(({ name, File }) => ({ File, SecretName: name }))),
+    Configs: undefinedIfEmpty(configs.map(({ name, File }) => ({ File, ConfigName: name }))),
     Isolation: service.isolation,
     Sysctls: service.sysctls,
-    CapabilityAdd: filled(added),
-    CapabilityDrop: filled(dropped),
-    Ulimits: filled(toUlimits(service.ulimits ?? {})),
+    CapabilityAdd: undefinedIfEmpty(added),
+    CapabilityDrop: undefinedIfEmpty(dropped),
+    Ulimits: undefinedIfEmpty(toUlimits(service.ulimits ?? {})),
     OomScoreAdj: service.oom_score_adj,
   })
 }
@@ -69,10 +70,10 @@ function toEnv({ environment = {} }: ServiceModel): readonly string[] {
 }
 
 function toDnsConfig(service: ServiceModel) {
-  return present<NonNullable<ContainerSpec['DNSConfig']>>({
-    Nameservers: filled(service.dns),
-    Search: filled(service.dns_search),
-    Options: filled(service.dns_opt),
+  return omitUndefined<NonNullable<ContainerSpec['DNSConfig']>>({
+    Nameservers: undefinedIfEmpty(service.dns),
+    Search: undefinedIfEmpty(service.dns_search),
+    Options: undefinedIfEmpty(service.dns_opt),
   })
 }
 
@@ -92,7 +93,7 @@ function normalizeCapabilities(names: readonly string[] = []): readonly string[]
 
 function toHealthConfig(check: HealthCheckModel): HealthConfig {
   if (check.disable === true) return { Test: ['NONE'] }
-  return present<HealthConfig>({
+  return omitUndefined<HealthConfig>({
     Test: check.test,
     Interval: toNanos(check.interval),
     Timeout: toNanos(check.timeout),

@@ -35,7 +35,7 @@ const update = 'parallelism delay failure_action monitor max_failure_ratio order
 const deviceRequest = 'capabilities count device_ids driver'
 const fileReference = 'source target uid gid mode'
 const source = 'name file environment external external.name labels template_driver'
-const ofOneContainer = /^(service|container):/
+const containerReference = /^(service|container):/
 
 /**
  * How Skep treats each key in `compose-spec.json`, except those under `build`. A unit test checks that none is missing.
@@ -121,12 +121,12 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
 
   [`${service}network_mode`]: refused(
     'tasks of a swarm cannot share a network with one container; put both services into one network, or both programs into one image',
-    ofOneContainer,
+    containerReference,
   ),
   ...keys(
     refused(
       'tasks of a swarm cannot share a namespace with one container; use `host`, or put both programs into one image',
-      ofOneContainer,
+      containerReference,
     ),
     service,
     'ipc pid',

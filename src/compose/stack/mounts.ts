@@ -2,7 +2,7 @@ import type { Mount } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, MountModel, ServiceModel, Environment } from '../model.js'
 import { toBytes } from '../scalars.js'
-import { filled, present } from './present.js'
+import { undefinedIfEmpty, omitUndefined } from './present.js'
 
 /** Converts the `volumes` and `tmpfs` keys of a Compose service to the `Mounts` of Docker's container spec. */
 export function toMounts(service: ServiceModel, model: ComposeModel): readonly Mount[] {
@@ -14,13 +14,13 @@ function toMount(mount: MountModel, model: ComposeModel): Mount {
   const { type, source, target, read_only: readOnly, consistency, bind, tmpfs, image } = mount
   const volume = source === undefined ? undefined : model.volumes[source]
   const isNamedVolume = type === 'volume' && source !== undefined
-  return present<Mount>({
+  return omitUndefined<Mount>({
     Type: type,
     Source: volume?.name ?? source,
     Target: target,
     ReadOnly: readOnly,
     Consistency: consistency,
-    BindOptions: type === 'bind' ? filled(bindOptions(bind ?? {})) : undefined,
+    BindOptions: type === 'bind' ? undefinedIfEmpty(bindOptions(bind ?? {})) : undefined,
     VolumeOptions: isNamedVolume ? volumeOptions(mount, model) : clusterOptions(mount),
     TmpfsOptions: tmpfsOptions(tmpfs?.size, tmpfs?.mode),
     ImageOptions: image?.subpath === undefined ? undefined : { Subpath: image.subpath },
@@ -36,7 +36,7 @@ function clusterOptions({ type, volume }: MountModel): Mount['VolumeOptions'] {
 }
 
 function bindOptions({ propagation, recursive }: NonNullable<MountModel['bind']>) {
-  return present<NonNullable<Mount['BindOptions']>>({
+  return omitUndefined<NonNullable<Mount['BindOptions']>>({
     Propagation: propagation,
     NonRecursive: recursive === 'disabled' ? true : undefined,
     ReadOnlyNonRecursive: recursive === 'writable' ? true : undefined,
@@ -48,9 +48,12 @@ function bindOptions({ propagation, recursive }: NonNullable<MountModel['bind']>
 function volumeOptions({ source = '', volume = {} }: MountModel, model: ComposeModel) {
   const { external, labels, driver, driver_opts: options } = model.volumes[source] ?? {}
   const hasDriverConfig = driver !== undefined || options !== undefined
-  const driverConfig = present<{ Name?: string; Options?: Environment }>({ Name: driver, Options: options })
+  const driverConfig = omitUndefined<{ Name?: string; Options?: Environment }>({
+    Name: driver,
+    Options: options,
+  })
   const stackLabels = { ...labels, ...volume.labels, [stackLabel]: model.name }
-  return present<NonNullable<Mount['VolumeOptions']>>({
+  return omitUndefined<NonNullable<Mount['VolumeOptions']>>({
     NoCopy: volume.nocopy,
     Subpath: volume.subpath,
     Labels: external === true ? undefined : stackLabels,
@@ -75,7 +78,7 @@ function toTmpfs(text: string): Mount {
   }
 
   const permissions = mode === undefined ? undefined : Number.parseInt(mode, 8)
-  return present<Mount>({
+  return omitUndefined<Mount>({
     Type: 'tmpfs',
     Target: target,
     TmpfsOptions: tmpfsOptions(size, permissions, otherOptions),
@@ -84,5 +87,7 @@ function toTmpfs(text: string): Mount {
 
 function tmpfsOptions(size: string | undefined, Mode: number | undefined, others?: string[][]) {
   const SizeBytes = size === undefined ? undefined : Number(toBytes(size))
-  return filled(present<NonNullable<Mount['TmpfsOptions']>>({ SizeBytes, Mode, Options: filled(others) }))
+  return undefinedIfEmpty(
+    omitUndefined<NonNullable<Mount['TmpfsOptions']>>({ SizeBytes, Mode, Options: undefinedIfEmpty(others) }),
+  )
 }

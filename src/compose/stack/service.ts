@@ -24,7 +24,7 @@ import type {
 import { withFullSecretNames } from '../references.js'
 import { toNanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
-import { filled, present } from './present.js'
+import { undefinedIfEmpty, omitUndefined } from './present.js'
 
 /**
  * Converts a Compose service to a service spec, as `docker stack deploy` does. Container options that Docker would drop
@@ -32,17 +32,17 @@ import { filled, present } from './present.js'
  */
 export function toServiceSpec(key: string, service: ServiceModel, model: ComposeModel): ServiceSpec {
   const { deploy = {}, logging } = service
-  const taskTemplate = present<TaskSpec>({
+  const taskTemplate = omitUndefined<TaskSpec>({
     ContainerSpec: toContainerSpec(service, model),
     Resources: toResources(service),
     RestartPolicy: toRestartPolicy(service) ?? (mustComplete(key, model) ? { Condition: 'none' } : undefined),
     Placement: toPlacement(deploy.placement ?? {}, service.platform),
     Networks: toNetworks(key, service, model),
     LogDriver:
-      logging === undefined ? undefined : present({ Name: logging.driver, Options: logging.options }),
+      logging === undefined ? undefined : omitUndefined({ Name: logging.driver, Options: logging.options }),
     ForceUpdate: 0,
   })
-  return present<ServiceSpec>({
+  return omitUndefined<ServiceSpec>({
     Name: `${model.name}_${key}`,
     Labels: {
       ...containerOptionLabels(service),
@@ -54,9 +54,9 @@ export function toServiceSpec(key: string, service: ServiceModel, model: Compose
     Mode: toMode(deploy.mode, service.scale ?? deploy.replicas),
     UpdateConfig: toUpdateConfig(deploy.update_config),
     RollbackConfig: toUpdateConfig(deploy.rollback_config),
-    EndpointSpec: present<EndpointSpec>({
+    EndpointSpec: omitUndefined<EndpointSpec>({
       Mode: deploy.endpoint_mode,
-      Ports: filled((service.ports ?? []).map(toPort).sort(byPublishedPort)),
+      Ports: undefinedIfEmpty((service.ports ?? []).map(toPort).sort(byPublishedPort)),
     }),
   })
 }
@@ -78,7 +78,7 @@ function toMode(mode: string | undefined, replicas: number | undefined): Service
 
 function toUpdateConfig(config: UpdateModel | undefined): UpdateConfig | undefined {
   if (config === undefined) return undefined
-  return present<UpdateConfig>({
+  return omitUndefined<UpdateConfig>({
     Parallelism: config.parallelism ?? 1,
     Delay: toNanos(config.delay),
     FailureAction: config.failure_action,
@@ -98,7 +98,7 @@ const conditions: Readonly<Record<string, NonNullable<RestartPolicy['Condition']
 function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy | undefined {
   const policy = deploy?.restart_policy
   if (policy !== undefined) {
-    return present<RestartPolicy>({
+    return omitUndefined<RestartPolicy>({
       // Compose also allows `condition` to use the values of the `restart` key, such as `always`.
       Condition: ownValue(conditions, policy.condition ?? '') ?? policy.condition,
       Delay: toNanos(policy.delay),
@@ -114,7 +114,7 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
 
 function toPlacement(placement: NonNullable<DeployModel['placement']>, platform = ''): Placement {
   const [OS = '', Architecture = ''] = platform.split('/')
-  return present<Placement>({
+  return omitUndefined<Placement>({
     Constraints: placement.constraints,
     Preferences: placement.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
     MaxReplicas: placement.max_replicas_per_node,
@@ -126,15 +126,15 @@ function toPlacement(placement: NonNullable<DeployModel['placement']>, platform 
 function toResources(service: ServiceModel): ResourceRequirements {
   const { limits, reservations } = service.deploy?.resources ?? {}
   const { cpu_quota: quota = 0, cpu_period: period, mem_swappiness: swappiness } = service
-  const limit = present<ResourcesModel>({
+  const limit = omitUndefined<ResourcesModel>({
     cpus: service.cpus ?? (quota > 0 ? quota / (period || defaultCpuPeriod) : undefined),
     memory: service.mem_limit,
     pids: service.pids_limit,
   })
-  const reserved = present<ResourcesModel>({ memory: service.mem_reservation })
-  return present<ResourceRequirements>({
-    Limits: filled(resources({ ...limit, ...limits })),
-    Reservations: filled(resources({ ...reserved, ...reservations })),
+  const reserved = omitUndefined<ResourcesModel>({ memory: service.mem_reservation })
+  return omitUndefined<ResourceRequirements>({
+    Limits: undefinedIfEmpty(resources({ ...limit, ...limits })),
+    Reservations: undefinedIfEmpty(resources({ ...reserved, ...reservations })),
     SwapBytes: swapBytes(Number(service.memswap_limit ?? 0), Number(limits?.memory ?? limit.memory ?? 0)),
     MemorySwappiness: swappiness === undefined ? undefined : Number(swappiness),
   })
@@ -152,7 +152,7 @@ function swapBytes(sum: number, memory: number): number | undefined {
 }
 
 function resources({ cpus, memory, pids, generic_resources: generic }: ResourcesModel) {
-  return present({
+  return omitUndefined({
     NanoCPUs: cpus === undefined ? undefined : Math.round(cpus * 1e9),
     MemoryBytes: memory === undefined ? undefined : Number(memory),
     // In Compose, -1 means no limit.
@@ -184,7 +184,7 @@ function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceM
 }
 
 function toPort({ target, published, protocol, mode }: PortModel): PortConfig {
-  return present<PortConfig>({
+  return omitUndefined<PortConfig>({
     Protocol: protocol,
     TargetPort: target,
     PublishedPort: published === undefined ? undefined : Number(published),
@@ -206,7 +206,7 @@ function containerOptionLabels(service: ServiceModel): Environment {
     source === target && !source.startsWith('/') ? source : `${source}:${target}:${permissions}`,
   )
   const names = requests.filter(isNamed).flatMap(({ device_ids: ids = [] }) => ids)
-  return present<Environment>({
+  return omitUndefined<Environment>({
     'skep.devices': csv([...paths, ...names]),
     'skep.gpus': gpus(requests.filter((request) => !isNamed(request))),
     'skep.ipc': service.ipc || undefined,

@@ -8,7 +8,7 @@ import { withLocation } from '../positions.js'
 import { type Project, DirectoryError, type ReadFile } from '../project.js'
 import { adaptToSwarm, type Unused } from './adapt/index.js'
 import { toDependencies } from './dependencies.js'
-import { filled, present } from './present.js'
+import { undefinedIfEmpty, omitUndefined } from './present.js'
 import type { PortOwners } from './report.js'
 import { toServiceSpec } from './service.js'
 
@@ -64,16 +64,18 @@ function listNonExternal<T extends { readonly external?: boolean }>(
 function toNetworkSpec(network: NetworkModel, model: ComposeModel): NetworkSpec {
   const { driver: ipamDriver, config } = network.ipam ?? {}
   const pools = config?.map(({ subnet, gateway, ip_range: range, aux_addresses: others }) =>
-    present({ Subnet: subnet, Gateway: gateway, IPRange: range, AuxiliaryAddresses: others }),
+    omitUndefined({ Subnet: subnet, Gateway: gateway, IPRange: range, AuxiliaryAddresses: others }),
   )
-  return present<NetworkSpec>({
+  return omitUndefined<NetworkSpec>({
     Name: network.name,
     Driver: network.driver,
     Internal: network.internal,
     Attachable: network.attachable,
     EnableIPv4: network.enable_ipv4,
     EnableIPv6: network.enable_ipv6,
-    IPAM: filled(present<NonNullable<NetworkSpec['IPAM']>>({ Driver: ipamDriver, Config: pools })),
+    IPAM: undefinedIfEmpty(
+      omitUndefined<NonNullable<NetworkSpec['IPAM']>>({ Driver: ipamDriver, Config: pools }),
+    ),
     Options: network.driver_opts,
     Labels: { ...network.labels, [stackLabel]: model.name },
   })
@@ -87,11 +89,11 @@ function toSourceSpec(source: SourceModel, model: ComposeModel, readFile: ReadFi
   }
   if (data?.length === 0)
     throw new Error('is empty, and a swarm stores no empty data; give it a value, or remove it')
-  return present<ConfigSpec & SecretSpec>({
+  return omitUndefined<ConfigSpec & SecretSpec>({
     Name: name,
     Labels: { ...labels, [stackLabel]: model.name },
     Data: data === undefined ? undefined : Buffer.from(data).toString('base64'),
-    Driver: driver === undefined ? undefined : present({ Name: driver, Options: source.driver_opts }),
+    Driver: driver === undefined ? undefined : omitUndefined({ Name: driver, Options: source.driver_opts }),
     Templating: template === undefined ? undefined : { Name: template },
   })
 }
