@@ -31,7 +31,7 @@ export function findEndpoint(environment: ProcessVariables): DaemonEndpoint {
   const given = environment['DOCKER_HOST'] ?? ''
   if (given !== '') return parseEndpoint(given, tlsOfEnvironment(environment))
   const context = chooseContext(environment)
-  if (context === undefined) return parseEndpoint(`unix://${usualSocket(environment)}`, undefined)
+  if (context === undefined) return parseEndpoint(`unix://${findDefaultSocket(environment)}`, undefined)
   return endpointOfContext(context, environment)
 }
 
@@ -197,7 +197,7 @@ function readTls(directory: string): TlsFiles {
  * Returns the default socket of the local skepd. Tries the current user's skepd first, then the system-wide one, which
  * may also be listening on Docker's socket path.
  */
-export function usualSocket(
+export function findDefaultSocket(
   environment: ProcessVariables,
   isRoot = process.getuid?.() === 0,
   exists: (path: string) => boolean = existsSync,

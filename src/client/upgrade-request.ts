@@ -32,12 +32,12 @@ export async function bodyOfUpgrade(
 }
 
 /** The headers with which a client asks for a protocol upgrade. */
-const offers = ['upgrade', 'connection', 'http2-settings']
+const upgradeHeaders = ['upgrade', 'connection', 'http2-settings']
 
 /** Serializes the request without its upgrade headers, so that the same server can handle it as a plain request. */
 export async function ordinaryRequest(request: IncomingMessage, head: Buffer): Promise<Buffer> {
   const parsed = await readAll(request)
-  return Buffer.concat([serializeRequest(request, request.url ?? '/', parsed, offers), head])
+  return Buffer.concat([serializeRequest(request, request.url ?? '/', parsed, upgradeHeaders), head])
 }
 
 /** A complete HTTP response that refuses an upgrade. @param status such as `403 Forbidden` */

@@ -8,7 +8,7 @@ import { dockerSocket, movedDockerSocket } from '../../model/services/docker-soc
 import { engineConnection } from '../../client/connection.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { errorText } from '../../model/errors.js'
-import { usualSocket } from '../../client/endpoint.js'
+import { findDefaultSocket } from '../../client/endpoint.js'
 import {
   checkHost,
   installUnits,
@@ -100,7 +100,7 @@ async function startContainers(ids: readonly string[]): Promise<readonly string[
   if (ids.length === 0) return []
   // Prefer skepd's socket, because only skepd can start containers that are attached to swarm networks.
   const hasSkepd = await isActive('skepd.service')
-  const socketPath = hasSkepd && !isSocketOn() ? usualSocket(process.env) : dockerSocket
+  const socketPath = hasSkepd && !isSocketOn() ? findDefaultSocket(process.env) : dockerSocket
   return tryEach(
     () => untilServed(socketPath),
     ...ids.map((id) => () => request(socketPath, 'POST', `/containers/${id}/start`)),

@@ -10,7 +10,7 @@ import {
   chooseSocket,
   findEndpoint,
   proxyVariables,
-  usualSocket,
+  findDefaultSocket,
 } from '../../../src/client/endpoint.js'
 
 test('DOCKER_HOST overrides the contexts', (t) => {
@@ -62,7 +62,7 @@ test('DOCKER_HOST overrides the contexts', (t) => {
 test("the default daemon is the user's skepd, then root's skepd, then the one on dockerd's socket", () => {
   const sockets = ['/home/me/skep/skepd.sock', '/var/lib/skep/skepd.sock', '/var/run/docker.sock']
   const found = (isRoot: boolean, ...existing: readonly string[]) =>
-    usualSocket(
+    findDefaultSocket(
       { XDG_DATA_HOME: '/home/me' },
       isRoot,
       (path) => existing.includes(path),
