@@ -71,7 +71,7 @@ export function addTargetChoice(command: CommandUnknownOpts): void {
     if (fullName(running) === 'skep host add') return
     const options: OptionValues & TargetOptions = running.optsWithGlobals()
     const { name } = useTarget(options)
-    if (options['dryRun'] !== true && !onlyReads(running.name(), options, running.args)) nameSwarm(name)
+    if (options['dryRun'] !== true && !onlyReads(running.name(), options, running.args)) printSwarmName(name)
   })
 }
 
@@ -88,14 +88,14 @@ export function useTarget(options: TargetOptions & { readonly format?: string })
     if (endpoint.url !== url) return { docker: ['-H', endpoint.url], skep }
     return { docker: needs.docker ? flags : [], skep }
   }
-  aimOutput(options.format)
+  addTargetFlagsToOutput(options.format)
   return target
 }
 
 /** Like `useTarget`, for a context that this command is going to create. */
 export function useNewContext(name: string, format: string): void {
   currentFlags = () => ({ docker: ['--context', name], skep: ['--context', name] })
-  aimOutput(format)
+  addTargetFlagsToOutput(format)
 }
 
 /**
@@ -114,7 +114,7 @@ export function tryUseTarget(args: readonly string[]): boolean {
   }
 }
 
-export const nameSwarm = (name: string): void => console.error(`Swarm: ${name}`)
+export const printSwarmName = (name: string): void => console.error(`Swarm: ${name}`)
 
 /** The read-only commands, by their last word. All other commands print which swarm they act on. */
 const readers = /^(audit|doctor|explain|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
@@ -150,7 +150,7 @@ export function addTargetFlags(text: string): string {
 }
 
 /** Applies `addTargetFlags` to all output, except for JSON and for the lines of containers' logs, which follow a `|`. */
-function aimOutput(format: string | undefined): void {
+function addTargetFlagsToOutput(format: string | undefined): void {
   const streams = format === 'json' ? [process.stderr] : [process.stderr, process.stdout]
   for (const stream of streams)
     editOutput(stream, (text) => text.replace(/^(?! *(\S+ +)?\| ).+/gm, addTargetFlags))

@@ -19,11 +19,11 @@ export interface Verb {
 }
 
 const noPreview = 'leave it out, and the command runs'
-const ofCompose = (verb: string) => `run 'docker compose ${verb}', which needs no swarm`
+const useCompose = (verb: string) => `run 'docker compose ${verb}', which needs no swarm`
 const noRegistry =
   "leave it out, because the nodes copy built images from the manager. For a registry, run 'docker push IMAGE'"
-const ofRun = "run 'skep run SERVICE', which waits for a task and has its exit code"
-const ofWatch = "develop with 'docker compose watch', and deploy with 'skep up --build'"
+const useRun = "run 'skep run SERVICE', which waits for a task and has its exit code"
+const useWatch = "develop with 'docker compose watch', and deploy with 'skep up --build'"
 
 /**
  * The table, by subcommand. The key '' holds the global flags, which come before the subcommand. A string value means
@@ -37,7 +37,7 @@ export const composeWords: Readonly<Record<string, Verb | string>> = {
     refused: { '--all-resources': 'let a service use the network or volume' },
   },
   attach: "run 'skep logs --follow SERVICE' or 'skep exec SERVICE sh'",
-  bridge: ofCompose('bridge'),
+  bridge: useCompose('bridge'),
   build: {
     same: '--build-arg= --no-cache --pull -q,--quiet --ssh= --with-dependencies',
     hidden: '--compress --force-rm --no-rm --parallel --progress=',
@@ -45,7 +45,7 @@ export const composeWords: Readonly<Record<string, Verb | string>> = {
       '--builder= -m,--memory=': "leave it out, because the manager's engine builds",
       '--provenance= --sbom=': 'set this key under build in the Compose file',
       '--push': noRegistry,
-      '--check --print --dry-run': ofCompose('build'),
+      '--check --print --dry-run': useCompose('build'),
     },
   },
   commit: "run 'docker commit' on the container's node",
@@ -53,9 +53,9 @@ export const composeWords: Readonly<Record<string, Verb | string>> = {
     same: '--environment --format= --images --networks -o,--output= --profiles -q,--quiet --services --volumes',
     idle: '--dry-run',
     refused: {
-      '--hash= --lock-image-digests --models --resolve-image-digests --variables': ofCompose('config'),
+      '--hash= --lock-image-digests --models --resolve-image-digests --variables': useCompose('config'),
       '--no-consistency --no-env-resolution --no-interpolate --no-normalize --no-path-resolution':
-        ofCompose('config'),
+        useCompose('config'),
     },
   },
   cp: {
@@ -88,7 +88,7 @@ export const composeWords: Readonly<Record<string, Verb | string>> = {
     same: '-a,--all --filter= --format= -q,--quiet --services --status=',
     idle: '--dry-run --no-trunc --orphans',
   },
-  publish: ofCompose('publish'),
+  publish: useCompose('publish'),
   pull: {
     same: '--ignore-buildable --ignore-pull-failures --include-deps --policy=',
     idle: '-q,--quiet',
@@ -126,17 +126,17 @@ export const composeWords: Readonly<Record<string, Verb | string>> = {
       --no-log-prefix --no-recreate --remove-orphans --scale= --timestamps --wait --wait-timeout= -y,--yes`,
     idle: '--menu --no-color --quiet-build --quiet-pull',
     refused: {
-      '--abort-on-container-exit --abort-on-container-failure --exit-code-from=': ofRun,
+      '--abort-on-container-exit --abort-on-container-failure --exit-code-from=': useRun,
       '--attach= --attach-dependencies --no-attach=': "add --detach, and run 'skep logs --follow'",
       '--no-start': "run 'skep pull' and 'skep build', which start nothing",
       '-V,--renew-anon-volumes': "run 'skep down SERVICE' and 'skep volume rm VOLUME' first",
       '-t,--timeout=':
         "set stop_grace_period in the Compose file, or first run 'skep stop --timeout SECONDS'",
-      '-w,--watch': ofWatch,
+      '-w,--watch': useWatch,
     },
   },
   version: { same: '--short', idle: '--dry-run', refused: { '-f,--format=': 'add --short instead' } },
   volumes: "run 'skep volume ls'",
-  wait: ofRun,
-  watch: ofWatch,
+  wait: useRun,
+  watch: useWatch,
 }

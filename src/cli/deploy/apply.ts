@@ -18,7 +18,7 @@ import type { Output } from '../output.js'
 import { printEnding } from './ending.js'
 import { follow, type FollowTarget, type Result } from './follow.js'
 import { ServiceDisplay } from './progress.js'
-import { type DeployTimeout, isInterruption, newRetries, OutOfTime } from './timeout.js'
+import { type DeployTimeout, isInterruption, startDeadline, OutOfTime } from './timeout.js'
 import { buildRegistryHeaders } from './registry-headers.js'
 import { shortenPlan, hasChanges, planText } from './text.js'
 import { newNotes } from '../../compose/service-note.js'
@@ -147,7 +147,7 @@ export async function applyStack(
     'Idempotency-Key': randomUUID(),
   }
   const apply = () => calls.apply({ basis: plan.basis, author: `${userName()}@${hostname()}` }, headers)
-  const timeout = newRetries(timeoutMs)
+  const timeout = startDeadline(timeoutMs)
   const hasSites = calls.services.some(({ Labels }) => Labels?.['skep.http'] !== undefined)
   const countsVisitors = hasSites && hasChanges(plan) && !options.detach && options.until === undefined
   const firstCount = countsVisitors ? countVisitors(api, { name }) : undefined
@@ -204,7 +204,7 @@ export function followService(
   name: string,
   { timeout, format }: Pick<ApplyOptions, 'timeout' | 'format'>,
 ): Promise<number> {
-  const deadline = newRetries(parseDurationMs(timeout))
+  const deadline = startDeadline(parseDurationMs(timeout))
   const output = format === 'json' ? process.stderr : process.stdout
   return followAll(api, [{ name, services: [name] }], deadline, output)
 }
@@ -218,7 +218,7 @@ export async function followReplicas(
   api: DaemonClient,
   changed: readonly (FollowTarget | string)[],
 ): Promise<number> {
-  const deadline = newRetries(parseDurationMs(defaultTimeout))
+  const deadline = startDeadline(parseDurationMs(defaultTimeout))
   const subjects = changed.map((service): FollowTarget =>
     typeof service === 'string' ? { name: service, services: [service], replicasOf: 'service' } : service,
   )

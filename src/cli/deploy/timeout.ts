@@ -110,6 +110,6 @@ export class DeployTimeout {
 }
 
 /** Starts a deadline on the real clock. The default covers an election, or a restart of the daemon. */
-export function newRetries(timeoutMs = 60_000): DeployTimeout {
+export function startDeadline(timeoutMs = 60_000): DeployTimeout {
   return new DeployTimeout({ nowMs: () => performance.now(), sleep: (ms) => wait(ms) }, timeoutMs)
 }

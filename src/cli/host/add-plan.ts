@@ -10,7 +10,7 @@ import { formatPackage } from './install.js'
 import {
   choosePromoted,
   isBeingPromoted,
-  isSpare,
+  isPromotable,
   isVoter,
   describeNode,
   wantedManagers,
@@ -269,7 +269,7 @@ function planLabels({ hosts, nodes, newContext, onlyWorkers }: AddInput): readon
     // in a manager's `skep.ssh` label. The exception is the first host of a new context, which is the source of the
     // list of nodes anyway.
     const isTrusted = node.role === 'worker' || (index === 0 && newContext !== undefined)
-    const needsLabel = node.promotion === undefined || (onlyWorkers && isSpare(withoutRefusal(node)))
+    const needsLabel = node.promotion === undefined || (onlyWorkers && isPromotable(withoutRefusal(node)))
     if (isTrusted && needsLabel)
       steps.push({
         destination,
@@ -286,20 +286,20 @@ function listManagerCandidates({ hosts, nodes }: AddInput, joiners: readonly Hos
   const named: { destination: string; nodeId: string | undefined }[] = []
   for (const host of hosts) {
     const node = nodes.find(({ id }) => id === host.nodeId)
-    const isCandidate = node === undefined ? joiners.includes(host) : willBeSpare(node)
+    const isCandidate = node === undefined ? joiners.includes(host) : willBePromotable(node)
     if (isCandidate) named.push({ destination: host.destination, nodeId: node?.id })
   }
 
   const toCandidate = ({ id, destination }: NodeInventory) => ({ destination, nodeId: id })
-  const others = nodes.filter((node) => isSpare(node) && !named.some(({ nodeId }) => nodeId === node.id))
+  const others = nodes.filter((node) => isPromotable(node) && !named.some(({ nodeId }) => nodeId === node.id))
   return [...nodes.filter(isBeingPromoted).map(toCandidate), ...named, ...others.map(toCandidate)]
 }
 
 /** Whether the node of a named host can be promoted once the earlier steps have run. */
-function willBeSpare(node: NodeInventory): boolean {
+function willBePromotable(node: NodeInventory): boolean {
   // The step `label` gives a node without labels its default, and waits until it is up.
-  if (node.promotion === undefined) return isSpare({ ...node, promotion: 'auto', isUp: true })
-  return isSpare(withoutRefusal(node))
+  if (node.promotion === undefined) return isPromotable({ ...node, promotion: 'auto', isUp: true })
+  return isPromotable(withoutRefusal(node))
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   connect,
   findTarget,
   getTarget,
-  nameSwarm,
+  printSwarmName,
   useNewContext,
   useTarget,
   type TargetOptions,
@@ -92,7 +92,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
       const awaited = restore?.context ?? newContext
       if (awaited !== undefined) useNewContext(awaited, options.format)
       const target = awaited === undefined ? useTarget({ ...options, host, context }) : undefined
-      if (!options.dryRun) nameSwarm(target?.name ?? `${awaited} (ssh://${destinations[0]})`)
+      if (!options.dryRun) printSwarmName(target?.name ?? `${awaited} (ssh://${destinations[0]})`)
       const manager = target === undefined ? undefined : connect()
       const packages = findPackages(options.package)
       const adder = new HostAdder(manager, {

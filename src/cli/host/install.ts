@@ -23,7 +23,7 @@ command -v docker || add --no-install-recommends docker-cli`
 
 export async function installDocker(host: SshHost, format: HostInventory['format']): Promise<void> {
   const install = format === 'deb' ? dockerByApt : 'dnf install --assumeyes moby-engine'
-  await host.run(quietly(`${install}\nsystemctl enable --now docker`))
+  await host.run(wrapWithLockAndLog(`${install}\nsystemctl enable --now docker`))
 }
 
 /** Installs `wg`, and `wireguard-go` if the kernel lacks WireGuard. A running skepd notices them only when it restarts. */
@@ -33,7 +33,7 @@ export async function installWireGuard(host: SshHost, format: HostInventory['for
 ${install} wireguard-tools ${format === 'deb' ? 'iproute2' : 'iproute'}
 unshare --net ip link add wg0 type wireguard || ${install} wireguard-go
 ! systemctl --quiet is-active skepd || systemctl restart skepd`
-  await host.run(quietly(script))
+  await host.run(wrapWithLockAndLog(script))
 }
 
 /** Names a package in a plan. */
@@ -68,11 +68,11 @@ ${install} "./$name"
 find . -type f ! -name "$name" -delete
 systemctl enable --now skepd
 [ -z "$key" ] || echo "$key" | docker -H unix://${systemSkepdSocket} swarm unlock`
-  await host.run(quietly(script), Buffer.concat([Buffer.from(`${unlockKey}\n`), content]))
+  await host.run(wrapWithLockAndLog(script), Buffer.concat([Buffer.from(`${unlockKey}\n`), content]))
 }
 
 export async function switchSocket(host: SshHost): Promise<void> {
-  await host.run(quietly('skep socket on'))
+  await host.run(wrapWithLockAndLog('skep socket on'))
 }
 
 /** Lets a user reach skepd without sudo, as the docker CLI must for a context. */
@@ -89,7 +89,7 @@ export async function joinGroups(host: SshHost, user: string): Promise<void> {
  * it halfway. After a failure, the wrapper prints the end of the output. Only root can open the lock file, because any
  * user who can read it could hold the lock.
  */
-const quietly = (script: string) => `(umask 077; : >>${changeLock})
+const wrapWithLockAndLog = (script: string) => `(umask 077; : >>${changeLock})
 exec 9<${changeLock}
 flock 9
 log=$(mktemp)

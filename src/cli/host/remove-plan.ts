@@ -10,7 +10,7 @@ import {
   choosePromoted,
   isBeingPromoted,
   isManager,
-  isSpare,
+  isPromotable,
   isVoter,
   describeNode,
   describeSshRemedy,
@@ -63,7 +63,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   const voters = others.filter(isVoter)
   const promoted = choosePromoted(voters.length, [
     ...others.filter(isBeingPromoted),
-    ...others.filter(isSpare),
+    ...others.filter(isPromotable),
   ])
   const managers = others.filter((other) => isManager(other) && other.isUp)
   const successor = managers.find(({ id }) => id === managerId) ?? managers[0] ?? promoted[0]

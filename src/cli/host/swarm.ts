@@ -100,14 +100,17 @@ function getRole({ Spec, Description, ManagerStatus }: NodeResponse): NodeInvent
  * @param lack returns what the caller still waits for, such as "node-2 is down".
  * @throws {Error} with that text, if it lasts too long.
  */
-export function awaitSwarm(manager: Api, lack: (swarm: SwarmInventory) => string | undefined): Promise<void> {
-  return pollUntilReady(() => examineSwarm(manager).then(lack))
+export function awaitSwarm(
+  manager: Api,
+  findPendingReason: (swarm: SwarmInventory) => string | undefined,
+): Promise<void> {
+  return pollUntilReady(() => examineSwarm(manager).then(findPendingReason))
 }
 
 /** Like `awaitSwarm`, for a caller that reads its own facts. */
-export async function pollUntilReady(lack: () => Promise<string | undefined>): Promise<void> {
+export async function pollUntilReady(findPendingReason: () => Promise<string | undefined>): Promise<void> {
   for (const untilMs = env.monotonicMs() + waitTimeoutMs; ; await pause(pollMs)) {
-    const reason = await lack().catch(errorText)
+    const reason = await findPendingReason().catch(errorText)
     if (reason === undefined) return
     if (env.monotonicMs() > untilMs)
       throw new Error(`${reason}. See "skep status", and "journalctl -u skepd" there`)
@@ -178,7 +181,7 @@ export const isVoter = (node: NodeInventory): boolean => node.role !== 'worker' 
  * Whether `skep host` may promote a node that the user has not named. The node's label must allow that, because a
  * manager gets all secrets of the swarm.
  */
-export const isSpare = ({ role, isUp, isActive, promotion }: NodeInventory): boolean =>
+export const isPromotable = ({ role, isUp, isActive, promotion }: NodeInventory): boolean =>
   role === 'worker' && isUp && isActive && promotion === 'auto'
 
 /**

@@ -7,7 +7,7 @@ import { call } from '../../routes/call.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { confirm } from '../ask.js'
 import { defaultTimeout } from '../deploy/apply.js'
-import { awaitDaemon, newRetries } from '../deploy/timeout.js'
+import { awaitDaemon, startDeadline } from '../deploy/timeout.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { ensureKeyFile, readKeyFile } from '../key-file.js'
 import { statusLine } from '../progress-view.js'
@@ -91,7 +91,7 @@ async function rotate(client: DaemonClient, options: RotateOptions): Promise<Key
     call(client, 'POST /skep/v1/keys/rotate', { json: { step, backupKey } })
   if (running === undefined) await send('root')
 
-  const timeout = newRetries(timeoutMs)
+  const timeout = startDeadline(timeoutMs)
   const soon = () => ({ signal: AbortSignal.timeout(readTimeoutMs) })
   for (;;) {
     const list = await timeout.ask(() => call(client, 'GET /skep/v1/keys', soon()))

@@ -6,7 +6,7 @@ import { call } from '../../routes/call.js'
 import { formatProblemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
 import { watchChanges, exitCodes } from './waiting.js'
-import { newRetries, type DeployTimeout } from '../deploy/timeout.js'
+import { startDeadline, type DeployTimeout } from '../deploy/timeout.js'
 import { env } from '../env.js'
 import { isOnNode, listTasks } from '../../deploy/tasks.js'
 import { printAs } from '../flags.js'
@@ -57,7 +57,7 @@ async function waitForRun(
   let stopTimeout: DeployTimeout | undefined
   let shownReason = ''
   for await (const _ of watchChanges(api, serviceId)) {
-    const retries = newRetries()
+    const retries = startDeadline()
     const { services, problems } = await retries.ask(() =>
       call(api, 'GET /skep/v1/status', { query: { name: serviceId } }),
     )
@@ -72,7 +72,7 @@ async function waitForRun(
     const { lastRun } = service.cron
     if (lastRun !== undefined && lastRun.iteration > iteration) break
     if (lastRun?.iteration === iteration) {
-      stopTimeout ??= newRetries(stopTimeoutMs)
+      stopTimeout ??= startDeadline(stopTimeoutMs)
       const isStopping = lastRun.result === 'timed-out' && tasks.some(isOnNode)
       if (!isStopping || stopTimeout.isOver) return { ended: lastRun, problems }
     }

@@ -21,7 +21,7 @@ import { fetchDeployments } from '../deploy/history.js'
 import { isUntouched, describeGitLag, storeFiles } from '../lifecycle/checkout.js'
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
-import { newRetries } from '../deploy/timeout.js'
+import { startDeadline } from '../deploy/timeout.js'
 import { describeImage } from './one-off.js'
 import { listNamedServices } from '../names/index.js'
 
@@ -128,7 +128,7 @@ function constrainToDataNodes(spec: ServiceSpec, dataNodes: Stack['dataNodes'] =
 
 /** Polls until a job has completed. The swarm does that itself only if a deployed service depends on the job. */
 async function awaitCompletion(api: DaemonClient, name: string): Promise<void> {
-  for (const retries = newRetries(); ; await retries.pause()) {
+  for (const retries = startDeadline(); ; await retries.pause()) {
     const { Status } = newestFirst(await listTasks(api, { service: [name] }))[0] ?? {}
     if (Status?.State === 'complete') return
     if (Status === undefined || endStates.includes(Status.State))

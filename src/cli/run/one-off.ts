@@ -16,7 +16,7 @@ import type { KnownService } from '../names/resolve.js'
 import { Attachment, AttachRefusal, outputLagMs } from './attachment.js'
 import { LogPrinter } from './log-printer.js'
 import { watchChanges, exitCodes } from './waiting.js'
-import { newRetries } from '../deploy/timeout.js'
+import { startDeadline } from '../deploy/timeout.js'
 import { env } from '../env.js'
 
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
@@ -82,7 +82,7 @@ async function runJob(...[api, service, changes, options]: Parameters<typeof run
     else if (error) console.error(`the command did not succeed: ${error}`)
     return exitCode
   } finally {
-    await newRetries().ask(() => tolerating([404], call(api, 'DELETE /services/{id}', { id })))
+    await startDeadline().ask(() => tolerating([404], call(api, 'DELETE /services/{id}', { id })))
   }
 }
 
@@ -103,7 +103,9 @@ async function follow(
   let shown = ''
   try {
     for await (const _ of watchChanges(api, serviceId, cancelled)) {
-      const tasks = await newRetries().ask(() => tolerating([404], listTasks(api, { service: [serviceId] })))
+      const tasks = await startDeadline().ask(() =>
+        tolerating([404], listTasks(api, { service: [serviceId] })),
+      )
       if (tasks === undefined) break
       const [task] = tasks
       if (task === undefined) continue

@@ -41,7 +41,7 @@ let dialling = 0
  * Limits the concurrent connection attempts of all nodes in this process, which would otherwise all time out. Over the
  * limit it throws, and the node retries after its backoff.
  */
-async function limited<T>(dial: () => Promise<T>): Promise<T> {
+async function limitDials<T>(dial: () => Promise<T>): Promise<T> {
   if (dialling >= dialsAtATime) throw new Error('other nodes of this process are connecting')
   dialling++
   return dial().finally(() => dialling--)
@@ -136,7 +136,7 @@ export class SimNode {
       archiveState: () => Promise.reject(new Error('a simulated node runs no manager')),
       parts: this.#shape.parts ?? [],
       openStorage: () => Promise.resolve(this.#tasks),
-      dial: (timeoutMs) => limited(() => membership.managers.dialSession(timeoutMs)),
+      dial: (timeoutMs) => limitDials(() => membership.managers.dialSession(timeoutMs)),
       onRemoved: (reason) => {
         env.log.warn({ reason }, 'the managers removed this node')
         this.#isRemoved = true

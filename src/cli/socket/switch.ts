@@ -20,7 +20,7 @@ import {
   tryEach,
 } from '../../systemd/daemons.js'
 import { isActive } from '../../systemd/systemd.js'
-import { newRetries } from '../deploy/timeout.js'
+import { startDeadline } from '../deploy/timeout.js'
 
 const requestTimeoutMs = 60_000
 
@@ -77,7 +77,7 @@ async function restoreUnits(): Promise<readonly string[]> {
  */
 function untilServed(socketPath: string): Promise<Buffer> {
   const list = () => request(socketPath, 'GET', '/containers/json')
-  return newRetries(requestTimeoutMs).ask(list, () => undefined)
+  return startDeadline(requestTimeoutMs).ask(list, () => undefined)
 }
 
 /**

@@ -74,7 +74,9 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
       // An upgraded connection cannot be reused, so it bypasses the pool.
       const alone = options.createConnection === undefined ? { agent: false } : {}
       const outgoing = open(request, alone, { Connection: 'Upgrade' })
-      outgoing.once('upgrade', (upstream, far, first) => join(upstream, { far, first }, { socket, head }))
+      outgoing.once('upgrade', (upstream, daemonSocket, first) =>
+        joinSockets(upstream, { far: daemonSocket, first }, { socket, head }),
+      )
       const refuse = (status: string, text: string) =>
         socket.end(refusedUpgrade(status, text), () => socket.destroy())
       outgoing.once('response', (upstream) => {
@@ -92,19 +94,19 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
  * Completes an upgrade: sends the daemon's 101 response to the browser's `socket`, and pipes that socket to the
  * daemon's (`far`) in both directions.
  */
-function join(
+function joinSockets(
   { rawHeaders }: IncomingMessage,
-  { far, first }: { readonly far: Duplex; readonly first: Buffer },
+  { far: daemonSocket, first }: { readonly far: Duplex; readonly first: Buffer },
   { socket, head }: { readonly socket: Duplex; readonly head: Buffer },
 ): void {
   const lines = rawHeaders.flatMap((name, at) => (at % 2 === 0 ? `${name}: ${rawHeaders[at + 1] ?? ''}` : []))
   socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('\r\n')}\r\n\r\n`)
   socket.write(first)
-  far.write(head)
-  far.pipe(socket).pipe(far)
-  far.on('error', () => socket.destroy())
-  far.once('close', () => socket.destroy())
-  socket.once('close', () => far.destroy())
+  daemonSocket.write(head)
+  daemonSocket.pipe(socket).pipe(daemonSocket)
+  daemonSocket.on('error', () => socket.destroy())
+  daemonSocket.once('close', () => socket.destroy())
+  socket.once('close', () => daemonSocket.destroy())
 }
 
 function chooseAgent({ createConnection }: RequestOptions): Agent {

@@ -33,8 +33,8 @@ admin may do everything. If a deployer's stack already runs, the command offers 
   )
   .addOption(
     new Option('--expires <DURATION>', 'When the credential ends, such as 12h or 30d')
-      .argParser(seconds)
-      .default(seconds('90d'), '90d'),
+      .argParser(parseSeconds)
+      .default(parseSeconds('90d'), '90d'),
   )
   .requiredOption(
     '-o, --output <FILE>',
@@ -125,7 +125,7 @@ function inheritanceLines({ user, existing, warnings }: CredentialResponse): rea
   ]
 }
 
-function seconds(text: string): number {
+function parseSeconds(text: string): number {
   const ms = parseLongDurationMs(text)
   if (ms === undefined) throw new InvalidArgumentError('It must be a duration such as 12h or 30d.')
   return Math.ceil(ms / 1000)

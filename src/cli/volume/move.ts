@@ -5,7 +5,7 @@ import { call } from '../../routes/call.js'
 import { findData, mustKnowNodes, shortPaths } from '../names/index.js'
 import { formatOutcome, formatProgress } from './text.js'
 import { statusLine } from '../progress-view.js'
-import { newRetries, OutOfTime } from '../deploy/timeout.js'
+import { startDeadline, OutOfTime } from '../deploy/timeout.js'
 import { env, pause } from '../env.js'
 import { connect } from '../target.js'
 
@@ -123,7 +123,7 @@ export async function watchMove(
 /** Reads from a manager, and retries for a while if it is unreachable or has no leader. */
 export async function readWithRetries<T>(read: () => Promise<T>, show?: (line: string) => void): Promise<T> {
   try {
-    return await newRetries().ask(read, () => show?.('Waiting for the manager'))
+    return await startDeadline().ask(read, () => show?.('Waiting for the manager'))
   } catch (cause) {
     if (!(cause instanceof OutOfTime)) throw cause
     throw new Error(`the swarm continues, but cannot be watched: ${cause.message}`, { cause })
