@@ -54,7 +54,7 @@ import {
   hasBackups,
   isRebuilding,
   keepOutermost,
-  replicaData,
+  listReplicaData,
   requireTarget,
   swarmPlan,
   type BackupPlan,
@@ -316,7 +316,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     }
   }
   return [
-    ...replicaData(view, skipFailing)
+    ...listReplicaData(view, skipFailing)
       .map(({ replica, copies }) => buildState(replica, copies, plans.get(replica)))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : buildState(plan.id, [], plan))),

@@ -13,7 +13,7 @@ import { sumVisits } from './calls.js'
 
 /** The API routes that probe a site (a service with the label `skep.http`), and report its request counts. */
 export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext): void {
-  probeRoute(app)
+  registerProbeRoute(app)
 
   // For the dashboard's graphs of sites.
   serve(app, trafficOperation, async ({ access, query }, reply) => {
@@ -61,7 +61,7 @@ export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext):
 }
 
 /** Serves the route that probes a site on demand. It needs neither DNS nor a certificate. */
-export function probeRoute(app: FastifyInstance): void {
+export function registerProbeRoute(app: FastifyInstance): void {
   serve(app, probeOperation, async ({ access, params, query }, reply) => {
     const { view, wholeView } = await access.manager()
     const service = findService(view, params.id)

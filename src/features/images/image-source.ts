@@ -36,8 +36,8 @@ export abstract class ImageSource {
   /**
    * Stores the image in an untrusted archive of `docker save` as `stage` does, and returns its digest. The engine gets
    * none of the archive's tags.
-   * @param isLimited whether `imageLimit` applies, as for a deployer.
-   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `imageLimit`.
+   * @param isLimited whether `createSizeLimiter` applies, as for a deployer.
+   * @throws {SwarmError} InvalidArgument unless the archive has the whole image; as `find` and `createSizeLimiter`.
    */
   abstract receive(archive: AsyncIterable<Buffer>, isLimited?: boolean): Promise<string>
   /**

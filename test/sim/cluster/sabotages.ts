@@ -430,7 +430,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
   {
     loop: 'backup catalogue',
-    at: 'features/backups/manager/catalogue forgetResponse(id)',
+    at: 'features/backups/manager/catalogue clearCatalogued(id)',
     scene: marked('isCatalogued'),
   },
   { loop: 'failover', at: 'features/backups/manager/failover-loop tryFailover(plan)', scene: backedUp },

@@ -28,7 +28,7 @@ export async function backUpToFile(
   try {
     await pipeline(response.body, file.createWriteStream({ flush: true }))
     await systemFiles.syncDirectory(dirname(output))
-    const manifest = await checked(output)
+    const manifest = await verifyBackup(output)
     const ownKey = manifest.lockedBy === 'backupKey' ? key : undefined
     if (ownKey !== undefined && keyFile !== undefined) await ensureKeyFile(keyFile, ownKey)
     const result = { file: output, bytes: statSync(output).size, ...manifest }
@@ -52,7 +52,7 @@ async function requestBackup(daemon: DaemonClient, unlockKey: string, stale: boo
 }
 
 /** Verifies a new backup by reading it back completely. Returns its manifest. */
-async function checked(path: string): Promise<BackupManifest> {
+async function verifyBackup(path: string): Promise<BackupManifest> {
   return readBackup(
     createReadStream(path),
     () => undefined,

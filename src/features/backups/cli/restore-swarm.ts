@@ -71,7 +71,7 @@ async function restoreFile(
   key: string | undefined,
   query: { readonly advertiseAddr: string; readonly listenAddr: string },
 ) {
-  await check(file, key)
+  await verifyBackup(file, key)
   const manifest = await call(daemon, 'POST /skep/v1/swarm/restore', {
     query,
     upload: createReadStream(file),
@@ -89,7 +89,7 @@ async function restoreFile(
  * Verifies the whole backup before the daemon receives any of it.
  * @throws {Error} if the backup is damaged, or the key is missing or wrong.
  */
-async function check(file: string, key: string | undefined): Promise<void> {
+async function verifyBackup(file: string, key: string | undefined): Promise<void> {
   await readBackup(
     createReadStream(file),
     ({ lockedBy }) => {

@@ -67,7 +67,7 @@ export function createBackupLoop(
     const attempts = new Map<string, RunningAttempt>()
     const fairQueue = new FairQueue()
     /** The result of `summarizeState` when the swarm's last backup began. */
-    let savedOutline = ''
+    let savedSummary = ''
 
     function tryStart(plan: BackupPlan, target: BackupTarget): boolean {
       const { view } = store
@@ -108,7 +108,7 @@ export function createBackupLoop(
         })
       const run = { step: 'preparing', doneBytes: 0, totalBytes: 0 } as const
       await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
-      if (plan.kind === 'swarm') savedOutline = summarizeState(store.view)
+      if (plan.kind === 'swarm') savedSummary = summarizeState(store.view)
       const attempt = new BackupAttempt(context, plan, getNodeId(plan), target, signal)
       let result: AttemptResult
       try {
@@ -128,7 +128,7 @@ export function createBackupLoop(
       }
       env.log.info({ job: id, ...result }, 'backup finished')
       await write((tx) => {
-        succeed(tx, plan, result)
+        recordSuccess(tx, plan, result)
         if (plan.kind === 'data' && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
       })
     }
@@ -137,7 +137,7 @@ export function createBackupLoop(
       const { isRequested, scheduledAfterMs } = ensureBackupJob(tx, swarmPlan)
       return (
         isRequested !== true &&
-        (tx.nowMs - scheduledAfterMs >= swarmEveryMs || summarizeState(tx) !== savedOutline)
+        (tx.nowMs - scheduledAfterMs >= swarmEveryMs || summarizeState(tx) !== savedSummary)
       )
     }
 
@@ -195,7 +195,7 @@ export function createBackupLoop(
           if (job !== undefined && !isNeeded && !queue.errors.isSuspect(id)) retire(tx, id)
           // A swarm that is restored later finds a replica's backups only if the saved state includes its service.
           if (plan?.kind === 'data' && job === undefined && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
-          if (plan?.kind === 'swarm') followAccess(tx)
+          if (plan?.kind === 'swarm') backUpIfAccessChanged(tx)
           if (plan === undefined || !isDue(ensureBackupJob(tx, plan), plan, tx)) return
           if (!keepsDump(tx, plan)) requestBackup(tx, plan)
           else if (job?.failure === undefined) skipForDump(tx, id)
@@ -236,7 +236,7 @@ function summarizeState(view: View): string {
 const hasAccessRules = (service: Service | undefined) => listAccessRules(service?.spec.Labels).length > 0
 
 /** Requests a backup of the swarm after its access rules change, so that a rebuild cannot restore revoked access. */
-function followAccess(tx: Tx): void {
+function backUpIfAccessChanged(tx: Tx): void {
   const { spec, joinTokens } = requireCluster(tx)
   const sites = tx.services.list().filter(hasAccessRules)
   const rules = [
@@ -299,7 +299,7 @@ function buildFailure(tx: Tx, id: string, error: string, retries: boolean): Back
   return { error, count, ...(retries && { retryAtMs: tx.clusterMs + backoffMs(retryBackoff, count) }) }
 }
 
-function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult): void {
+function recordSuccess(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult): void {
   const { id, repository } = plan
   const { volumes, isRequested, successes = 0 } = ensureBackupJob(tx, plan)
   const copies = plan.kind === 'data' ? plan.copies : []

@@ -112,7 +112,7 @@ export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): Loop
         const found = copies.flatMap(({ id, isCatalogued }) =>
           isCatalogued && !needsCatalogue(view, id) ? id : [],
         )
-        await work.updateInChunks(changes, 1, forgetResponse, new Set(found))
+        await work.updateInChunks(changes, 1, clearCatalogued, new Set(found))
       },
     }
   }
@@ -126,7 +126,7 @@ function needsCatalogue(view: View, copyId: string): boolean {
 }
 
 /** Clears `isCatalogued` once the data is back, so that the target is queried again if it is lost again. */
-function forgetResponse(tx: Tx, id: string): void {
+function clearCatalogued(tx: Tx, id: string): void {
   if (tx.localVolumes.get(id)) tx.update('localVolumes', id, { isCatalogued: undefined })
 }
 

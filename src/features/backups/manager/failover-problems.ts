@@ -40,17 +40,17 @@ export function findFailoverProblems({ view, nowMs }: ProblemFacts): Required<Fi
   const findings = listFailoverPlans(view).map((plan) => readinessFindings(view, plan, nowMs))
   return {
     problems: [
-      ...view.volumeMoves.unsorted().flatMap((move) => lostWrites(view, move)),
+      ...view.volumeMoves.unsorted().flatMap((move) => findLostWrites(view, move)),
       ...findings.flatMap(({ problems = [] }) => problems),
     ],
     warnings: [
-      ...view.volumeMoves.unsorted().flatMap((move) => restoreNotes(view, move)),
+      ...view.volumeMoves.unsorted().flatMap((move) => findRestoreWarnings(view, move)),
       ...findings.flatMap(({ warnings = [] }) => warnings),
     ],
   }
 }
 
-function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
+function findRestoreWarnings(view: View, move: VolumeMove): readonly Warning[] {
   const { restore: { replica = '' } = {}, outage, recovery, from, state } = move
   const [endsAtMs] =
     state === 'stopping' ? listSourceCopies(view, move).flatMap(({ lease }) => lease?.endsAtMs ?? []) : []
@@ -66,7 +66,7 @@ function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
   ].map((text) => ({ text, services: [parseServiceName(replica)] }))
 }
 
-function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
+function findLostWrites(view: View, move: VolumeMove): Problem | readonly [] {
   const { failover, outage: { lostAtMs = 0 } = {}, restore, state, from, to } = move
   if (failover === undefined || restore === undefined || state !== 'done') return []
   const { replica = '', names = [], snapshot } = restore

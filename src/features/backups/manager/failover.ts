@@ -108,7 +108,7 @@ export function explainMissingBackup(view: View, plan: FailoverPlan, lostAtMs: n
 }
 
 /** Says why the rest of the swarm could not take a replica. */
-function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
+function explainMissingNode(view: View, plan: FailoverPlan): string | undefined {
   const { unfitNodes = {} } = view.backups.get(plan.id) ?? {}
   const faults = listFailoverCandidates(view, plan).map(({ id }) => ownValue(unfitNodes, id))
   const hasFitNode = faults.includes(undefined)
@@ -127,17 +127,21 @@ function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
  * @param nowMs cluster time.
  */
 export function explainWhyNoFailover(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
-  return explainMissingBackup(view, plan, nowMs) ?? sharedDataObstacle(view, plan) ?? lackOfNodes(view, plan)
+  return (
+    explainMissingBackup(view, plan, nowMs) ??
+    sharedDataObstacle(view, plan) ??
+    explainMissingNode(view, plan)
+  )
 }
 
-function lackOfLease({ copies, hostname }: FailoverPlan): string | undefined {
+function explainMissingLease({ copies, hostname }: FailoverPlan): string | undefined {
   if (copies.every(({ lease }) => lease !== undefined)) return undefined
   return `${hostname} has not confirmed that it stops the tasks when it is cut off`
 }
 
 /** Like `explainWhyNoFailover`, but the node must also have confirmed its lease. */
 export function explainWhyNotReady(view: View, plan: FailoverPlan, nowMs: number): string | undefined {
-  return explainWhyNoFailover(view, plan, nowMs) ?? lackOfLease(plan)
+  return explainWhyNoFailover(view, plan, nowMs) ?? explainMissingLease(plan)
 }
 
 /** Says why a replica must not leave its node, which is down. The failover loop also probes the host. */
@@ -160,7 +164,7 @@ export function findFailoverObstacle(
   if (dataObstacle !== undefined) return dataObstacle
 
   // If the replica had no lease because it was not ready, that reason tells the user more.
-  const noLease = lackOfLease(plan)
+  const noLease = explainMissingLease(plan)
   const unreadyReason = view.backups.get(id)?.unready?.reason
   if (noLease && unreadyReason) return `it was not ready when ${hostname} went down (${unreadyReason})`
   return noLease

@@ -51,10 +51,10 @@ export async function renewLeases(
 ): Promise<readonly Lease[]> {
   const reported = new Map(secured.map(({ key, delayMs }) => [key, delayMs]))
   const decide = (view: View) => {
-    const isLeft = view.volumeMoves
+    const isBeingReplaced = view.volumeMoves
       .list()
       .some((move) => move.outage && move.from.nodeId === nodeId && !hasEnded(move))
-    if (isLeft || isDownOrRemoved(view, nodeId))
+    if (isBeingReplaced || isDownOrRemoved(view, nodeId))
       throw new SwarmError('Unavailable', 'this node counts as down')
     const wanted = wantedLeases(view, store.clock.nowMs())
     const copies = view.localVolumes.list().filter((copy) => copy.nodeId === nodeId)
@@ -88,7 +88,7 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
    * `status.sinceMs`.
    */
   const losses = new Map<string, { readonly seenAtMs: number; readonly sinceMs: number | undefined }>()
-  const note = (some: readonly LocalVolume[]) => {
+  const trackLosses = (some: readonly LocalVolume[]) => {
     for (const copy of some) {
       const { id, nodeId } = copy
       if (!isLeased(copy) || !isDownOrRemoved(view, nodeId)) continue
@@ -110,7 +110,7 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
     tx.update('localVolumes', id, { lease: isWaived(tx, lease) ? undefined : { ...lease, ...end } })
   }
 
-  note(view.localVolumes.unsorted())
+  trackLosses(view.localVolumes.unsorted())
   return {
     name: 'leases',
     onChange({ table, id, before, after }) {
@@ -120,7 +120,7 @@ export const createLeaseLoop: LoopFactory = ({ env, store: { view }, newQueue })
       if (table !== 'nodes' || before?.status.state === after?.status.state) return
       const own = view.localVolumes.unsorted().filter(({ nodeId }) => nodeId === id)
       if (after !== undefined) for (const copy of own) losses.delete(copy.id)
-      note(own)
+      trackLosses(own)
     },
     tick: (work) => work.updateInChunks(copies, 1, countDown),
   }

@@ -103,7 +103,7 @@ function firstReplicas({ users }: LocalVolume): readonly string[] {
 }
 
 /** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
-export function replicaData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
+export function listReplicaData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
     firstReplicas(copy).flatMap((replica) => {
       const service = findReplicaService(view, replica)
@@ -164,7 +164,9 @@ export function findCopiesToLock(
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
 export function listBackupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
-  const data = replicaData(view, tryKey).flatMap((data) => tryKey(data.replica, () => dataPlan(data)) ?? [])
+  const data = listReplicaData(view, tryKey).flatMap(
+    (data) => tryKey(data.replica, () => dataPlan(data)) ?? [],
+  )
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
     const job = view.backups.get(id)

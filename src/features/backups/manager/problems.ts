@@ -34,7 +34,7 @@ import {
   findBackupFault,
   listBackupPlans,
   isRebuilding,
-  replicaData,
+  listReplicaData,
   type BackupPlan,
 } from './plans.js'
 import { getReplicaVersion, isUnrecorded } from '../../../manager/data/mounts.js'
@@ -57,9 +57,9 @@ export function findBackupProblems({ view, nowMs }: ProblemFacts): readonly Prob
     return missing.length > 0 ? missing : [awaitedTakeOver]
   }
   return [
-    ...idleLabels(view, plans),
+    ...findIneffectiveLabels(view, plans),
     ...lapsedBackups(view, plans),
-    ...plans.flatMap((plan) => faultOfJob(view, plan, nowMs)),
+    ...plans.flatMap((plan) => findJobProblems(view, plan, nowMs)),
   ]
 }
 
@@ -105,7 +105,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
   }))
 }
 
-function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Problem[] {
+function findJobProblems(view: View, plan: BackupPlan, nowMs: number): readonly Problem[] {
   const { id, kind, repository } = plan
   const job = view.backups.get(id)
   const fault = findBackupFault(view, plan, nowMs)
@@ -137,28 +137,30 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
 /** Finds data that had backups, but has lost its `skep.backup` label, or has no backup on a new target. */
 function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   if (plans.length === 0) return []
-  return replicaData(view, skipFailing).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
-    const job = view.backups.get(replica)
-    const hasLabel = spec.Labels?.[backupLabel] !== undefined
-    if (job === undefined || job.volumes.length === 0) return []
-    if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
-    const name = parseServiceName(replica)
-    const [text, remedy] = hasLabel
-      ? [
-          `${replica} has had no backup since the target was set`,
-          { text: 'Make one, or wait for its schedule.', command: argv('skep backup now', name) },
-        ]
-      : [
-          `${replica} had backups, but has lost the label ${backupLabel}`,
-          { text: 'Add its labels again. If it has a Compose file, add them there.' },
-        ]
-    const id = problemId('lapsed', replica, job.scheduledAfterMs)
-    return { id, kind: hasLabel ? 'backup' : 'no-backup', text, remedies: [remedy], services: [name] }
-  })
+  return listReplicaData(view, skipFailing).flatMap(
+    ({ replica, service: { spec } }): Problem | readonly [] => {
+      const job = view.backups.get(replica)
+      const hasLabel = spec.Labels?.[backupLabel] !== undefined
+      if (job === undefined || job.volumes.length === 0) return []
+      if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
+      const name = parseServiceName(replica)
+      const [text, remedy] = hasLabel
+        ? [
+            `${replica} has had no backup since the target was set`,
+            { text: 'Make one, or wait for its schedule.', command: argv('skep backup now', name) },
+          ]
+        : [
+            `${replica} had backups, but has lost the label ${backupLabel}`,
+            { text: 'Add its labels again. If it has a Compose file, add them there.' },
+          ]
+      const id = problemId('lapsed', replica, job.scheduledAfterMs)
+      return { id, kind: hasLabel ? 'backup' : 'no-backup', text, remedies: [remedy], services: [name] }
+    },
+  )
 }
 
 /** Finds the services that have a backup label, but for which no backup will be made. */
-function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
+function findIneffectiveLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   const planned = groupBy(plans, ({ id }) => parseServiceName(id))
   const hasTarget = getCluster(view)?.backupTarget !== undefined
   const labelled = view.services.unsorted().filter(({ spec }) => spec.Labels?.[backupLabel] !== undefined)

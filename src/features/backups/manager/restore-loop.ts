@@ -36,10 +36,10 @@ export function restoreLoop(
     const move = tx.volumeMoves.get(id)
     if (move?.restore === undefined) return
     const { recovery, failover } = move
-    const restore = { ...move.restore, replica: presentUser(tx, move.restore) }
+    const restore = { ...move.restore, replica: findCurrentReplica(tx, move.restore) }
     const isDump = mayRestoreDump(tx, restore.replica, move)
     if (isDump) postponeBackup(tx, restore.replica, move)
-    if (recovery === undefined) return giveWay(tx, move)
+    if (recovery === undefined) return abandonIfObsolete(tx, move)
     if (
       failover &&
       getCluster(tx)?.acknowledgements?.some((acknowledgement) => acknowledgement.id === lostWritesId(move))
@@ -76,7 +76,7 @@ function postponeBackup(tx: Tx, id: string, { state, recovery }: VolumeMove): vo
 }
 
 /** Cancels a restore if its lost node has returned. Fails it if its target node is down and it must not wait. */
-function giveWay(tx: Tx, move: VolumeMove): void {
+function abandonIfObsolete(tx: Tx, move: VolumeMove): void {
   const { id, from, to, failover } = move
   if (hasEnded(move)) return
   if (hasReturned(tx, move)) {
@@ -97,7 +97,7 @@ function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
 }
 
 /** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */
-function presentUser(tx: Tx, { replica = '' }: VolumeRestore): string {
+function findCurrentReplica(tx: Tx, { replica = '' }: VolumeRestore): string {
   const users = tx.localVolumes.by('replica', replica).flatMap((copy) => copy.users)
   return [replica, ...users].find((user) => findReplicaService(tx, user)) ?? replica
 }

@@ -44,7 +44,7 @@ import {
   findMount,
   keepOutermost,
   rebuildingText,
-  replicaData,
+  listReplicaData,
   requestBackup,
   requireTarget,
   swarmPlan,
@@ -224,7 +224,7 @@ function checkWholeReplica(
   if (apart !== undefined)
     throw wrongState(`${volumeKey(apart)} is on another node than ${source.source}: restore each alone`)
   if (source.nodeId === target.id) return
-  const left = (replicaData(view).find((data) => data.replica === replica)?.copies ?? []).filter(
+  const left = (listReplicaData(view).find((data) => data.replica === replica)?.copies ?? []).filter(
     (copy) => copy.nodeId === source.nodeId && !used.includes(copy),
   )
   const need = `${replica} needs all its data on ${getHostname(target)}`

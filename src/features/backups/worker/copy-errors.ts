@@ -25,7 +25,7 @@ const harmless = [
  */
 export type CopyError = 'harmless' | 'race' | 'flaw'
 
-export function judgeCopyError(line: string): CopyError {
+export function classifyCopyError(line: string): CopyError {
   if (races.some((pattern) => pattern.test(line))) return 'race'
   return harmless.some((pattern) => pattern.test(line)) ? 'harmless' : 'flaw'
 }

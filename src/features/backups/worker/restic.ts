@@ -10,7 +10,7 @@ import { lastTimeMs, parseTime } from '../../../model/text/time.js'
 import { maxSnapshots, type Repository } from '../calls.js'
 import { Bytes } from '../../../wire/calls/volume-calls.js'
 import { targetDirectory, type RunCommand } from './container.js'
-import { judgeCopyError, type CopyError } from './copy-errors.js'
+import { classifyCopyError, type CopyError } from './copy-errors.js'
 import { Splitter } from './splitter.js'
 
 /**
@@ -283,7 +283,7 @@ export class Restic {
   async #backUp(args: readonly string[], copies: number): Promise<Summary> {
     const seen = new Set<CopyError>()
     const isHarmless = (line: string) => {
-      const kind = judgeCopyError(line)
+      const kind = classifyCopyError(line)
       seen.add(kind)
       return kind === 'harmless'
     }

@@ -39,7 +39,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
   if (unconfirmed !== undefined) {
     if (spec.Availability === 'pause') return []
     // Confirm the nodes that still need the volume last, because their step attaches the volume again.
-    const others = unconfirmed.filter(({ nodeId }) => !keeps(volume, nodeId))
+    const others = unconfirmed.filter(({ nodeId }) => !isNeededOn(volume, nodeId))
     return (others.length > 0 ? others : unconfirmed).map((status) => ({ call: 'confirm', status }))
   }
   if (pendingDelete === true && publishStatus.length === 0) return [{ call: 'delete' }]
@@ -50,7 +50,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
 }
 
 /** Whether the volume is meant to stay attached to this node, because a task there needs it. */
-export function keeps(volume: Volume, nodeId: string): boolean {
+export function isNeededOn(volume: Volume, nodeId: string): boolean {
   const status = findPublishStatus(volume, nodeId)
   return status !== undefined && !isReleasing(status)
 }
@@ -119,7 +119,7 @@ async function confirm(
   const args = { volume, taskIds: tasks.map(({ id }) => id) }
   const currentId =
     view.nodes.get(nodeId) === undefined ? null : await peers.node.call(csiCalls.confirm, args, { signal })
-  const keptId = keeps(stored, nodeId) ? currentId : null
+  const keptId = isNeededOn(stored, nodeId) ? currentId : null
   const on = (pluginNodeId: string) => ({ volume, pluginNodeId })
   // The two IDs differ if the node was restored on another machine.
   for (const id of new Set([formerId ?? null, currentId])) {

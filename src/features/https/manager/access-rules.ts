@@ -29,7 +29,7 @@ interface Admitted<T> {
  * Lists the sets of labels that define a site's password or allow list, by the rule's ID, newest first. A rule applies
  * as soon as a spec adds it, and until the last task that has it is told to stop.
  */
-function labelsWith(rule: AccessRule, view: View, service: Service): ReadonlyMap<string, Labels> {
+function listLabelsWithRule(rule: AccessRule, view: View, service: Service): ReadonlyMap<string, Labels> {
   const ofTasks = view.tasks
     .by('service', service.id)
     .filter(isDesired)
@@ -73,7 +73,7 @@ const readList = (labels: Labels) => readAllowList(labels ?? {}) ?? []
  * because each new hash has a new salt. If the newest secret is unusable, `clients` is the reason.
  */
 function admittedUsers(view: View, service: Service): Admitted<readonly string[] | string> | undefined {
-  const [newest, ...earlier] = labelsWith('auth', view, service)
+  const [newest, ...earlier] = listLabelsWithRule('auth', view, service)
   if (newest === undefined) return undefined
   const [id, labels] = newest
   const users = readUsers(view, labels)
@@ -88,7 +88,7 @@ function admittedUsers(view: View, service: Service): Admitted<readonly string[]
 }
 
 function admittedAddresses(view: View, service: Service): Admitted<readonly string[]> | undefined {
-  const [newest, ...earlier] = labelsWith('allow', view, service)
+  const [newest, ...earlier] = listLabelsWithRule('allow', view, service)
   if (newest === undefined) return undefined
   const [id, labels] = newest
   return findCommon([id, readList(labels)], earlier, (list, other) =>
@@ -105,8 +105,8 @@ export const getAllowList = (view: View, service: Service): readonly string[] | 
 
 /** Returns a site's allow list and users as they will be once the tasks of earlier releases have stopped. */
 export function getNewestAccessRules(view: View, service: Service) {
-  const [ofAllow] = labelsWith('allow', view, service).values()
-  const [ofAuth] = labelsWith('auth', view, service).values()
+  const [ofAllow] = listLabelsWithRule('allow', view, service).values()
+  const [ofAuth] = listLabelsWithRule('auth', view, service).values()
   return {
     allow: ofAllow ? readList(ofAllow) : undefined,
     users: ofAuth ? readUsers(view, ofAuth) : undefined,
@@ -127,7 +127,7 @@ const readAllowList = memoize((labels: Readonly<Record<string, string>>) =>
 )
 
 /** Lists the proxies that may still serve, each with the hashes of the access rules that it has loaded. */
-export function loadedProxies(view: View): readonly { node: Node; loaded: ReadonlySet<string> }[] {
+export function listServingProxies(view: View): readonly { node: Node; loaded: ReadonlySet<string> }[] {
   const tasks = view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
   // The proxies of a removed service are among the stopping tasks.
   return [...tasks, ...view.tasks.by('phase', 'stopping')].flatMap((task) => {
@@ -152,7 +152,7 @@ export function listAccessRuleWarnings(view: View, { Name = '', Labels }: Servic
   const [current] = view.services.by('name', Name.toLowerCase())
   const isNew = (label: string) => Labels?.[label] !== current?.spec.Labels?.[label]
   if (!listAccessRules(Labels).some((rule) => isNew(`skep.http.${rule}`) || isNew('skep.http'))) return []
-  const away = loadedProxies(view).flatMap(({ node }) =>
+  const away = listServingProxies(view).flatMap(({ node }) =>
     node.status.state === 'ready' ? [] : getHostname(node),
   )
   return [...new Set(away)].map(

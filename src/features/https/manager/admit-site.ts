@@ -54,7 +54,8 @@ export function admitSite(tx: Tx, service: Service, before: ServiceSpec = {}): v
   if (isProxy(service.spec.Labels)) checkTrust(tx, service.spec, before)
   for (const site of isProxy(service.spec.Labels) ? tx.services.by('http', 'site') : [service])
     for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
-  for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, before, other)
+  for (const other of tx.services.list())
+    if (other.id !== service.id) checkRouteConflicts(tx, service, before, other)
   const ofStack = tx.services
     .by('http', 'site')
     .filter((site) => getStackName(site) === getStackName(service))
@@ -135,7 +136,7 @@ function checkCertificate(view: View, { spec: { Labels } }: Service): void {
  * Refuses routes of `service` that conflict with those of `other`. Each host name and path belongs to one service. Two
  * stacks can share a host name, but then only an administrator may add a path to it.
  */
-function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Service): void {
+function checkRouteConflicts(tx: Tx, service: Service, before: ServiceSpec, other: Service): void {
   const isSameStack = getStackName(service) === getStackName(other)
   const claimed = (isSameStack ? [other.spec] : siteSpecs(tx, other)).flatMap(({ Labels }) =>
     listSitePrefixes(Labels),

@@ -3,7 +3,7 @@ import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { listLiveReleases } from '../../../model/services/releases.js'
 import { isProxy, listSitePrefixes } from '../../../model/services/sites.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
-import { hasServingProxy, orderedHosts } from './proxy-state.js'
+import { hasServingProxy, listAcmeHosts } from './proxy-state.js'
 import { getAcmeSettings, planNextStep } from './plan.js'
 import { steps } from './steps.js'
 
@@ -30,7 +30,7 @@ export function createCertificateLoop(web: Web): LoopFactory {
     const failedSites = newQueue()
     const sites = () => view.services.by('http', 'site')
     const wanted = () =>
-      sites().flatMap((site) => failedSites.errors.tryKey(site.id, () => orderedHosts(view, site)) ?? [])
+      sites().flatMap((site) => failedSites.errors.tryKey(site.id, () => listAcmeHosts(view, site)) ?? [])
     const addWanted = () => wanted().forEach((host) => hosts.add(host))
 
     function visit(host: string, isWanted: boolean): void {

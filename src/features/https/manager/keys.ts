@@ -8,13 +8,13 @@ import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import type { Cluster } from '../../../model/objects.js'
 import { formatTime } from '../../../model/text/time.js'
 import type { Patch } from '../../../store/action.js'
-import { getAcmeSettings, isRetired, listRetiredAccounts, retiredChains } from './plan.js'
+import { getAcmeSettings, isRetired, listRetiredAccounts, listRetiredChains } from './plan.js'
 import { hasServingProxy, listLaggingProxies } from './proxy-state.js'
 
 /**
  * Describes the ACME account for the rotation's report: which old accounts are still open, and what the user must do.
  */
-const acmeAccount: KeyFinder = ({ view, cluster }) => {
+const findAcmeAccount: KeyFinder = ({ view, cluster }) => {
   if (cluster.acmeKeyPem === undefined) return undefined
   const { directory } = getAcmeSettings(cluster)
   const { acmeAccounts: accounts = [] } = cluster
@@ -43,7 +43,7 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
 }
 
 /** Describes the sites' certificates for the rotation's report: which ones are not yet replaced or revoked. */
-const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
+const findSiteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
   const settings = getAcmeSettings(cluster)
   const certificates = view.certificates
     .list()
@@ -53,7 +53,7 @@ const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
   const served = certificates
     .filter(({ issued }) => issued !== undefined && isRetired(issued, settings) && issued.notAfterMs > nowMs)
     .map(({ id, failure }) => withReason(`${id} needs a new certificate`, noProxy ?? failure?.text))
-  const chains = retiredChains(view, nowMs)
+  const chains = listRetiredChains(view, nowMs)
   const lag = listLaggingProxies(view).length > 0 ? "a proxy lacks the new one: see 'skep status'" : undefined
   const unrevoked = chains
     .filter(({ failure }) => !failure?.isFinal)
@@ -85,7 +85,7 @@ function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
 }
 
 export const siteKeyPart: KeyPart = {
-  keys: { 'ACME account': acmeAccount, "sites' keys": siteKeys },
+  keys: { 'ACME account': findAcmeAccount, "sites' keys": findSiteKeys },
   replaceKeys(env, tx, { step }) {
     const cluster = requireCluster(tx)
     if (step === 'swarm') tx.update('clusters', cluster.id, newAccountKey(env, cluster))

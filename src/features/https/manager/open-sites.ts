@@ -6,7 +6,7 @@ import type { View } from '../../../store/schema.js'
 import { hashAccessRules } from './proxy-state.js'
 import { trustRemedy, findTrustFaults } from './site-clients.js'
 import { listAccessRules } from '../../../model/services/sites.js'
-import { loadedProxies } from './access-rules.js'
+import { listServingProxies } from './access-rules.js'
 
 const ruleNames = { allow: 'allow list', auth: 'passwords' }
 
@@ -15,7 +15,7 @@ export function findMissingProtections({
   view: own,
   wholeView: view = own,
 }: Pick<ProblemFacts, 'view' | 'wholeView'>): readonly Problem[] {
-  const proxies = loadedProxies(view)
+  const proxies = listServingProxies(view)
   return own.services.by('http', 'site').flatMap((service) => {
     const { Name: name, Labels } = service.spec
     const wanted = [...hashAccessRules(view, service)].filter(([rule]) =>

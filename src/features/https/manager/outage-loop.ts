@@ -11,7 +11,7 @@ import { mustWork, probe, recordResponses, listUrls, type ProbeResponse } from '
 import { readTraffic } from './traffic.js'
 
 /** The interval between probes of a route that has never worked. It grows with the age of the site's newest task. */
-const learning = { firstMs: 1000, maxMs: 600_000, fractionOfAge: 1 / 2 }
+const newRouteProbes = { firstMs: 1000, maxMs: 600_000, fractionOfAge: 1 / 2 }
 /** A node accepts only a few probes at once, so this loop leaves some for deployments. */
 const probesAtOnce = 4
 
@@ -31,7 +31,7 @@ export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
 
     function track(service: Service): void {
       if (!watches.has(service.id)) watches.set(service.id, new OutageWatch())
-      if (!isProven(service)) sites.addAfter(service.id, learning.firstMs)
+      if (!isProven(service)) sites.addAfter(service.id, newRouteProbes.firstMs)
       polls.addAfter(wholeCluster, pollMs)
     }
 
@@ -69,8 +69,8 @@ export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
 
       if (isProven(view.services.get(id) ?? service)) return
       const ageMs = clock.nowMs() - statusTimeMs(newest)
-      const intervalMs = learning.firstMs + ageMs * learning.fractionOfAge
-      sites.addAfter(id, Math.min(intervalMs, learning.maxMs))
+      const intervalMs = newRouteProbes.firstMs + ageMs * newRouteProbes.fractionOfAge
+      sites.addAfter(id, Math.min(intervalMs, newRouteProbes.maxMs))
     }
 
     readEach('services', view.services.by('http', 'site'), track)
@@ -89,7 +89,7 @@ export function createOutageLoop(getCallee: CalleeOf): LoopFactory {
       tick() {
         for (const key of polls.take()) polls.run(key, poll)
         for (const id of sites.take()) {
-          if (sites.startedWithin(pollMs) >= probesAtOnce) sites.addAfter(id, learning.firstMs)
+          if (sites.startedWithin(pollMs) >= probesAtOnce) sites.addAfter(id, newRouteProbes.firstMs)
           else sites.run(id, (signal) => examine(id, signal))
         }
       },

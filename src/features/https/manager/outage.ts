@@ -29,7 +29,7 @@ export const outageId = ({ id, outage }: Service): string => problemId('outage',
  * Whether the stored outage explains `error`: both are 503, or neither is. An acknowledged maintenance page (503) must
  * not hide a broken release.
  */
-export const covers = (outage: SiteOutage | undefined, error: ProbeResponse | undefined): boolean =>
+export const explainsError = (outage: SiteOutage | undefined, error: ProbeResponse | undefined): boolean =>
   outage !== undefined && (error === undefined || isUnavailable(outage.response) === isUnavailable(error))
 
 export const newOutage = (sinceMs: number, error: ProbeResponse | undefined): SiteOutage => ({
@@ -90,7 +90,7 @@ export class OutageWatch {
     }
 
     this.#failedAtMs = nowMs
-    if (covers(outage, error) || !isFailing) {
+    if (explainsError(outage, error) || !isFailing) {
       this.restart()
       return outage
     }

@@ -127,7 +127,7 @@ export function listRetiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster):
 }
 
 /** Lists the certificates of replaced keys that the proxies no longer get, and that are neither revoked nor expired. */
-export function retiredChains(view: View, nowMs: number) {
+export function listRetiredChains(view: View, nowMs: number) {
   const settings = getAcmeSettings(requireCluster(view))
   return view.certificates
     .list()

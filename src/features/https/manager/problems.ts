@@ -83,9 +83,9 @@ export function listSiteStates(
     const { host, redirectTo } = route
     const state: CertificateState =
       tls.mode === 'secret'
-        ? ownState(view, tls.secret, unixMs)
+        ? getSecretCertificateState(view, tls.secret, unixMs)
         : tls.mode === 'auto'
-          ? issuedState(view.certificates.get(host) ?? {}, unixMs)
+          ? getAcmeCertificateState(view.certificates.get(host) ?? {}, unixMs)
           : { certificate: 'off' }
     const url = formatSiteUrl(route, spec.Labels)
     const errorStatus = service.errorResponses?.find((response) => response.url === url)?.status
@@ -114,7 +114,7 @@ export function listSiteStates(
 }
 
 /** Returns the state of a certificate that Skep orders through ACME. */
-function issuedState(
+function getAcmeCertificateState(
   { issued, failure: last }: Pick<HostCertificate, 'issued' | 'failure'>,
   unixMs: number,
 ): CertificateState {
@@ -137,7 +137,7 @@ function issuedState(
 }
 
 /** Returns the state of a certificate that the user has put in a secret. */
-function ownState(view: View, secret: string, unixMs: number): CertificateState {
+function getSecretCertificateState(view: View, secret: string, unixMs: number): CertificateState {
   const found = readSecretCertificate(view, secret)
   const failure = (text: string) => ({ failure: { cause: 'secret', text, isUrgent: true } as const })
   if (typeof found === 'string') return { certificate: 'missing', ...failure(found) }

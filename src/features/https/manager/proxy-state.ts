@@ -75,7 +75,7 @@ function claimsPrefix(site: Service, prefix: UrlPrefix): boolean {
 }
 
 /** Lists the host names of a site for which the leader orders certificates. */
-export function orderedHosts(view: View, service: Service): readonly string[] {
+export function listAcmeHosts(view: View, service: Service): readonly string[] {
   return listSpecsInUse(view, service)
     .filter(({ Labels }) => parseTls(Labels).mode === 'auto')
     .flatMap(({ Labels }) => listSitePrefixes(Labels))

@@ -7,7 +7,7 @@ import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { listLaggingProxies } from './proxy-state.js'
-import { failureText, listRetiredAccounts, retiredChains } from './plan.js'
+import { failureText, listRetiredAccounts, listRetiredChains } from './plan.js'
 
 const backoff = { firstMs: 2000, maxMs: 60_000 }
 /** The wait for proxies to load new certificates. It is long enough for a node to report a proxy that has not. */
@@ -92,7 +92,7 @@ async function close(context: Context, { url, ...signer }: AcmeAccount): Promise
 
 async function revokeCertificates(context: Context): Promise<boolean> {
   const { env, store, signal } = context
-  const due = () => retiredChains(store.view, env.nowMs()).filter(({ failure }) => !failure?.isFinal)
+  const due = () => listRetiredChains(store.view, env.nowMs()).filter(({ failure }) => !failure?.isFinal)
   const chains = due()
   if (chains.length === 0) return true
   // A client may refuse a revoked certificate, so all proxies must have its replacement first.

@@ -10,7 +10,7 @@ import {
   formatSiteUrl,
   type SiteOutage,
 } from '../../../model/services/sites.js'
-import { covers, newOutage, outageId, warmUpMs } from './outage.js'
+import { explainsError, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
 import { listSiteStates } from './problems.js'
 
@@ -66,14 +66,16 @@ export function createSiteCheck({
           response.fault !== undefined ||
           (isError(response) && (!seemsToWork || mustWork(service, response.url))),
       )
-      const first = bad.find((response) => !(isError(response) && covers(outage, response) && isExcused))
+      const first = bad.find(
+        (response) => !(isError(response) && explainsError(outage, response) && isExcused),
+      )
       const hasWorked = first !== undefined && service.workingUrls?.includes(first.url) === true
       const hasErrors = first !== undefined && first.fault === undefined && !isUnavailable(first.status)
       const isFinal = hasErrors && checkedForMs >= errorsMs
       // A maintenance page (503) fails no deployment. But it becomes an outage, which a user can acknowledge.
       const isOutage = isFinal || (first?.status === 503 && checkedForMs >= warmUpMs)
       const blamed = (nowMs: number): SiteOutage => ({
-        ...(outage && covers(outage, first) ? outage : newOutage(nowMs, first)),
+        ...(outage && explainsError(outage, first) ? outage : newOutage(nowMs, first)),
         followsDeployment: true,
       })
       const kept = bad.length > 0 ? outage : undefined

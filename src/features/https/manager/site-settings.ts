@@ -14,7 +14,7 @@ import {
 } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
-const ofOtherProxy = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i
+const otherProxyLabel = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i
 /** Maps the labels of other proxies to Skep's equivalents. Access controls come first. */
 const counterparts = [
   [/\.(basic|digest|forward)_?auth/i, 'skep.http.auth=secret:NAME'],
@@ -76,7 +76,7 @@ export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly Se
 
 function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {
   const names = Object.keys({ ...Labels, ...task?.ContainerSpec?.Labels }).filter((name) =>
-    ofOtherProxy.test(name),
+    otherProxyLabel.test(name),
   )
   const known = counterparts.flatMap(([word, setting]) => {
     const name = names.find((name) => word.test(name))

@@ -39,7 +39,7 @@ export interface StepContext {
 export const steps = { order, review, withdraw, remove }
 
 async function order(planned: StepContext): Promise<void> {
-  const accountKeyPem = await accountKey(planned)
+  const accountKeyPem = await ensureAccountKey(planned)
   const account = computeThumbprint(accountKeyPem)
   const context = { ...planned, settings: { ...planned.settings, account } }
   const { env, store, host, settings } = context
@@ -89,7 +89,7 @@ async function review(context: StepContext): Promise<void> {
   if (issued === undefined) return
   const window = await withAcmeSession(
     context,
-    { directory: issued.directory, keyPem: await accountKey(context) },
+    { directory: issued.directory, keyPem: await ensureAccountKey(context) },
     (acme) => acme.renewalWindow(issued.chainPem),
   ).catch((error: unknown) => {
     env.log.warn({ host, err: error }, 'could not ask when to renew a certificate; keeping the date')
@@ -113,7 +113,7 @@ function remove({ store, host }: StepContext): Promise<void> {
   return store.update((tx) => tx.remove('certificates', host))
 }
 
-function accountKey({ env, store }: StepContext): Promise<string> {
+function ensureAccountKey({ env, store }: StepContext): Promise<string> {
   return store.update((tx) => {
     const { id, acmeKeyPem: known } = requireCluster(tx)
     const acmeKeyPem = known ?? privateKeyPem(generateKey(env))

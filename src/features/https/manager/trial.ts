@@ -121,7 +121,7 @@ export class Trial {
     if (known.length === 0) return
     source.next = sumPairs([source.next, { fresh: gain(known), old }])
     if (countResponses(old) === 0) return
-    source.samples = merged([...source.samples, { ...source.next, atMs: nowMs }], nowMs - settleMs)
+    source.samples = mergeSamples([...source.samples, { ...source.next, atMs: nowMs }], nowMs - settleMs)
     source.next = noPair
   }
 
@@ -138,7 +138,7 @@ export class Trial {
     const open = { ...noCounts, requests: Math.max(0, sent - compared.fresh.requests) }
     const isBad = (fresh: Counts) => isWorse(sumCounts([fresh, open]), compared.old, this.#limit)
     if (isBad(compared.fresh) && isBad(sumCounts(sources.flatMap(settledCounts))))
-      return { kind: 'failed', reason: inWords(compared) }
+      return { kind: 'failed', reason: formatCounts(compared) }
 
     const { fresh, old } = sumPairs([compared, ...sources.map(({ next }) => next)])
     const seen = sumPairs(sources.map((source) => source.seen))
@@ -152,9 +152,10 @@ export class Trial {
     const isSuspect = controls.length > 0 ? mayExceed(seen, this.#limit) : errorRate(seen.fresh) > 1 / 2
     const ageMs = nowMs - this.#beganAtMs
     if (ageMs < monitorMs + (isSuspect ? watchMs : isUnclear ? maxWaitMs : 0)) return undefined
-    if (isSuspect && isInconclusive(seen, this.#limit)) return { kind: 'in doubt', reason: inWords(seen) }
+    if (isSuspect && isInconclusive(seen, this.#limit))
+      return { kind: 'in doubt', reason: formatCounts(seen) }
 
-    const numbers = inWords({ fresh, old })
+    const numbers = formatCounts({ fresh, old })
     if (sources.length === 0 || hasGap) return notJudged(this.#fault)
     if (ageMs < this.#monitorMs) return notJudged(`a drain has ended the trial early (${numbers})`)
     if (hangs) return notJudged(`the canary has left most of its requests open (${numbers})`)
@@ -181,7 +182,7 @@ export class Trial {
 }
 
 const notJudged = (reason: string): CanaryVerdict => ({ kind: 'not judged', reason })
-const inWords = ({ fresh, old }: Pair) =>
+const formatCounts = ({ fresh, old }: Pair) =>
   `${fresh.errors} of ${fresh.requests} requests failed; before, ${old.errors} of ${old.requests}`
 
 const sumPairs = (pairs: readonly Pair[]): Pair => ({
@@ -190,7 +191,7 @@ const sumPairs = (pairs: readonly Pair[]): Pair => ({
 })
 
 /** Joins the samples up to a time into one, so that a long trial needs no more memory than a short one. */
-function merged(samples: readonly Sample[], untilMs: number): readonly Sample[] {
+function mergeSamples(samples: readonly Sample[], untilMs: number): readonly Sample[] {
   const early = samples.filter(({ atMs }) => atMs <= untilMs)
   return [{ ...sumPairs(early), atMs: untilMs }, ...samples.slice(early.length)]
 }

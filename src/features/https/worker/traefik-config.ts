@@ -47,7 +47,7 @@ export const metricsPath = '/skep-metrics'
 export const keyHeader = 'Skep-Key'
 
 /** Traefik has no middleware for a fixed response, but an allow list that admits nobody gives one. */
-const response = (rejectStatusCode: number) => ({
+const fixedResponse = (rejectStatusCode: number) => ({
   ipAllowList: { sourceRange: ['255.255.255.255'], rejectStatusCode },
 })
 
@@ -63,10 +63,10 @@ const dialMs = 750
 const waitLimits = { maxMs: 30_000, maxRequests: 500 }
 
 const middlewares = {
-  'skep-200': response(200),
-  'skep-403': response(403),
-  'skep-405': response(405),
-  'skep-503': response(503),
+  'skep-200': fixedResponse(200),
+  'skep-403': fixedResponse(403),
+  'skep-405': fixedResponse(405),
+  'skep-503': fixedResponse(503),
   'skep-drop-key': { headers: { customRequestHeaders: { [keyHeader]: '' } } },
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
   // Repeats only requests that were never sent, such as one to a task that has just crashed.

@@ -212,7 +212,7 @@ export function streamArchive(source: PullSource, reference: string): AsyncGener
 export const maxImageBytes = 10 * 2 ** 30
 
 /** Returns a counter for the bytes of an image that a deployer or another node sends. It throws above `maxImageBytes`. */
-export function imageLimit(): (bytes: number) => void {
+export function createSizeLimiter(): (bytes: number) => void {
   let total = 0
   return (bytes) => {
     total += bytes

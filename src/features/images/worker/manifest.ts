@@ -60,7 +60,7 @@ export function parseManifest(bytes: Buffer): ManifestFile | undefined {
  * images of other platforms.
  * @throws {Error} if there is none.
  */
-export function pushedImage(
+export function findPushedImage(
   pushed: readonly Buffer[],
   { architecture, variant }: { readonly architecture: string; readonly variant: string | undefined },
 ): ImageManifest {

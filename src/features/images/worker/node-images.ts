@@ -16,11 +16,11 @@ import { EngineCache } from './engine-cache.js'
 import type { ContainerCache } from '../../../worker/engine/container-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
-import { readPlatform, receiveUpload, imageLimit } from './image-archive.js'
+import { readPlatform, receiveUpload, createSizeLimiter } from './image-archive.js'
 import {
   listBlobs,
   measureLayer,
-  pushedImage,
+  findPushedImage,
   writeManifest,
   type ImageManifest,
   type ManifestFile,
@@ -205,7 +205,7 @@ export class NodeImages extends ImageSource {
   }
 
   async receive(archive: AsyncIterable<Buffer>, isLimited = false): Promise<string> {
-    const count = isLimited ? imageLimit() : () => undefined
+    const count = isLimited ? createSizeLimiter() : () => undefined
     const { blobs, cache } = this.#context
     const manifest = await blobs.addWhole(async (put) => {
       const received = await receiveUpload(archive, { blobs, put, count })
@@ -231,7 +231,7 @@ export class NodeImages extends ImageSource {
     })
     const counted = observed(archive, ({ length }) => onProgress?.(length))
     const stored = await blobs.addWhole(async (put) => {
-      const received = await receiveUpload(counted, { blobs, put, count: imageLimit() })
+      const received = await receiveUpload(counted, { blobs, put, count: createSizeLimiter() })
       verify(await describe(received))
       this.#keep(received.config.digest, 'deploy')
       return received
@@ -334,7 +334,7 @@ export class NodeImages extends ImageSource {
       { ...target, addManifest: (bytes) => pushed.push(bytes) },
       this.#stopped.signal,
     )
-    const manifest = pushedImage(pushed, image)
+    const manifest = findPushedImage(pushed, image)
     this.#configDigests.set(image.id, manifest.config.digest)
     return manifest
   }

@@ -1,14 +1,14 @@
 import type { ManagerPart } from '../../../manager/part.js'
 import { createHeartbeatLoop } from './heartbeat-loop.js'
 import { LeaderLossNotifier } from './leader-loss.js'
-import { notifyLoop } from './notify-loop.js'
-import { findHeartbeatProblems, notifyProblems } from './problems.js'
+import { createNotifyLoop } from './notify-loop.js'
+import { findHeartbeatProblems, findDeliveryProblems } from './problems.js'
 
 /**
  * The manager's side of notifications: the webhook for problems, the heartbeat, and the notice that there is no leader.
  */
 export const notificationsOnManager: ManagerPart = {
-  loops: (manager) => [notifyLoop(manager, manager.web), createHeartbeatLoop(manager, manager.web)],
+  loops: (manager) => [createNotifyLoop(manager, manager.web), createHeartbeatLoop(manager, manager.web)],
   watchLeader: (env, node) => new LeaderLossNotifier(env, node),
-  findInSwarm: ({ view }) => ({ problems: [...notifyProblems(view), ...findHeartbeatProblems(view)] }),
+  findInSwarm: ({ view }) => ({ problems: [...findDeliveryProblems(view), ...findHeartbeatProblems(view)] }),
 }

@@ -34,7 +34,7 @@ const getTopic = ({ id, topic }: Problem) => topic ?? id
  * new leader does not repeat it. If a leader dies between a post and its record, the repeated message has the same
  * `id`.
  */
-export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
+export function createNotifyLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue(postBackoff)
     /** Since when each topic has differed from what was announced, in monotonic time. */

@@ -25,7 +25,7 @@ export function findHeartbeatProblems(view: View): readonly Problem[] {
   ]
 }
 
-export function notifyProblems(view: View): readonly Problem[] {
+export function findDeliveryProblems(view: View): readonly Problem[] {
   const { error, count } = getCluster(view)?.notify ?? {}
   if (error === undefined) return []
   return [

@@ -123,7 +123,7 @@ export class UsageSampler {
   async report(serviceIds?: readonly string[]): Promise<UsageReport> {
     const disk = await this.diskSpace()
     const { reading } = await this.sample()
-    const { node, tasks } = useBetween(this.#beforeLatest, reading)
+    const { node, tasks } = computeUsageBetween(this.#beforeLatest, reading)
     return {
       node,
       tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
@@ -138,7 +138,7 @@ export class UsageSampler {
     const before = this.#recorded
     this.#recorded = reading
     if (before === undefined) return
-    const uses = useBetween(before, reading)
+    const uses = computeUsageBetween(before, reading)
     const services = Array.from(
       groupBy(tasks, ({ serviceId = '' }) => serviceId),
       ([serviceId, own]) => [serviceId, own.flatMap(({ id }) => uses.tasks.get(id) ?? [])] as const,
@@ -156,7 +156,7 @@ export class UsageSampler {
 }
 
 /** Returns the average CPU usage between two readings, and the memory usage at the second one. */
-function useBetween(
+function computeUsageBetween(
   before: Reading | undefined,
   now: Reading,
 ): { node: Use; tasks: ReadonlyMap<string, Use> } {

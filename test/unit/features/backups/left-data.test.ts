@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { replicaData } from '../../../../src/features/backups/manager/plans.js'
+import { listReplicaData } from '../../../../src/features/backups/manager/plans.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { openStack, service } from '../../manager/deployments/stack.js'
 
@@ -19,7 +19,7 @@ async function afterFailedRename(t: TestContext) {
     ...shop,
     kinds: () => shop.problems().map(({ kind }) => kind),
     used: () => view.localVolumes.by('replica', 'db.1').map(({ source }) => source),
-    saved: () => replicaData(view).flatMap(({ copies }) => copies.map(({ source }) => source)),
+    saved: () => listReplicaData(view).flatMap(({ copies }) => copies.map(({ source }) => source)),
   }
 }
 

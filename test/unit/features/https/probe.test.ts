@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { probeRoute } from '../../../../src/features/https/routes.js'
+import { registerProbeRoute } from '../../../../src/features/https/routes.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { probeCall } from '../../../../src/features/https/calls.js'
@@ -10,7 +10,7 @@ import { calleeServing, unreachableCallee } from '../../../lib/fakes/calls.js'
 import { userApp } from '../../routes/user-app.js'
 
 test("a deployer tries its own site through another stack's proxies", async (t) => {
-  const { app, store, swarm } = await userApp(t, 'deploy', { routes: [probeRoute] })
+  const { app, store, swarm } = await userApp(t, 'deploy', { routes: [registerProbeRoute] })
   const status = { state: TaskState.Running, timestampMs: 0, message: '' }
   const ofSite = {
     serviceId: 'shop_site',

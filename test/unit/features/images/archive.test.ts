@@ -16,7 +16,7 @@ import {
   streamArchive,
   receiveUpload,
   storeArchive,
-  imageLimit,
+  createSizeLimiter,
   maxImageBytes,
 } from '../../../../src/features/images/worker/image-archive.js'
 import { computeDigest, writeManifest } from '../../../../src/features/images/worker/manifest.js'
@@ -85,7 +85,7 @@ test("an upload's size includes what its layers unpack to", async (context) => {
 })
 
 test('an upload has a limit', () => {
-  const count = imageLimit()
+  const count = createSizeLimiter()
   count(maxImageBytes)
   assert.throws(() => count(1), /larger than 10 GiB: push it to a registry/)
 })

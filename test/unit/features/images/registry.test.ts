@@ -8,7 +8,7 @@ import {
   computeDigest,
   estimateEngineBytes,
   measureLayer,
-  pushedImage,
+  findPushedImage,
   writeManifest,
 } from '../../../../src/features/images/worker/manifest.js'
 import { LoopbackRegistry, type RegistrySession } from '../../../../src/features/images/worker/registry.js'
@@ -82,9 +82,9 @@ test("of a pushed index, the image of the engine's platform is kept", () => {
   const images = platforms.map((platform) => ({ platform, ...imageOf(JSON.stringify(platform)) }))
   const index = { manifests: images.map(({ digest, platform }) => ({ digest, platform })) }
   const pushed = [...images.map(({ bytes }) => bytes), Buffer.from(JSON.stringify(index))]
-  assert.deepEqual(pushedImage(pushed, { architecture: 'arm', variant: 'v7' }).config, images[2]?.config)
+  assert.deepEqual(findPushedImage(pushed, { architecture: 'arm', variant: 'v7' }).config, images[2]?.config)
   assert.throws(
-    () => pushedImage(pushed, { architecture: 'amd64', variant: undefined }),
+    () => findPushedImage(pushed, { architecture: 'amd64', variant: undefined }),
     /no image for amd64/,
   )
 })
