@@ -48,7 +48,7 @@ export async function createBackup(
   const ownKey = keys.unlockKey === undefined || ignoresAutolock ? backupKey : undefined
   const copy = directory.backupCopy(newId(env))
   try {
-    const certificates = await copyTogether(env.files, source, copy, ownKey)
+    const certificates = await copyDatabaseWithKeys(env.files, source, copy, ownKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
       version: epoch,
@@ -91,7 +91,7 @@ async function* removeCopyAtEnd(
 }
 
 /** Copies the database and returns the matching key files. Retries if the data key rotates during the copy. */
-async function copyTogether(
+async function copyDatabaseWithKeys(
   files: Files,
   { keys, directory, copyDatabase }: BackupSource,
   copy: string,

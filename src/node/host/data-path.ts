@@ -11,7 +11,7 @@ import { dataPathAddress } from '../cluster-port/addresses.js'
  * @param setting the option's value: an IP address, an interface name, or empty.
  * @param advertiseAddr the node's cluster address. Behind NAT, the managers try it before they promote the node.
  */
-export function addressedDataPath(
+export function withDataPathAddress(
   dataPath: NetworkConsumer,
   setting: string,
   interfaces: () => readonly NetworkInterface[],

@@ -43,7 +43,7 @@ type OnLeader = ManagerCallServer<Manager>['onLeader']
  */
 export function listManagerCalls(env: IoEnv, options: ManagerCallOptions): readonly Handler[] {
   const { keys, identity, running, parts } = options
-  const onLeader = leaderOnly(options)
+  const onLeader = createOnLeader(options)
   const started = () => {
     const manager = running()
     if (manager === undefined) throw noLeaderError('Unavailable')
@@ -113,7 +113,7 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
 }
 
 /** A follower forwards the call to the leader, unless it was already forwarded. */
-function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
+function createOnLeader({ running, leader }: ManagerCallOptions): OnLeader {
   return (call, run) =>
     handle(call, (request, { caller }) => {
       const here = running()

@@ -73,7 +73,7 @@ export async function joinCluster(
   const key = generateKey(env)
   // If this node cannot listen on its port, tell the manager instead of failing here. Workers do not need the port, and
   // only the manager knows whether the token is a worker token.
-  const cannotListen = state && (await whyNotListen(env, state.listenAddr))
+  const cannotListen = state && (await explainWhyCannotListen(env, state.listenAddr))
   const advertiseAddr = state?.advertiseAddr ?? ''
   const request = {
     csrPem: createCsr(key),
@@ -134,7 +134,7 @@ function addJoinRemedy(address: HostPort, error: SwarmError): SwarmError {
   return new SwarmError(error.code, `${error.message}. ${remedy}`, { cause: error })
 }
 
-async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | undefined> {
+async function explainWhyCannotListen(env: IoEnv, listenAddr: string): Promise<string | undefined> {
   const address = parseHostPort(listenAddr, defaultClusterPort)
   if (address === undefined) return `malformed address ${listenAddr}`
   return tryToListen(env.network, address).then(() => undefined, errorText)

@@ -18,7 +18,7 @@ import { attachmentClient } from '../attachments/calls.js'
 import { ContainerAttachments } from '../attachments/container-attachments.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import { taskDatabaseFailure } from '../membership/damage.js'
-import { addressedDataPath } from '../host/data-path.js'
+import { withDataPathAddress } from '../host/data-path.js'
 import type { Host } from '../host/host.js'
 import { Membership } from '../membership/membership.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
@@ -66,7 +66,7 @@ export async function startRoles(
   const membership = new Membership(env, keys, state, (next) => directory.writeState(next))
   const worker: WorkerRole = new WorkerRole(env, membership, {
     ...host,
-    network: addressedDataPath(
+    network: withDataPathAddress(
       host.network,
       state.dataPathAddr,
       () => env.network.interfaces(),

@@ -1,27 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DataPathDescription } from '../../../../src/model/networks/data-path.js'
-import { addressedDataPath } from '../../../../src/node/host/data-path.js'
+import { withDataPathAddress } from '../../../../src/node/host/data-path.js'
 
 const dataPath = (description: DataPathDescription) => ({ description, setTables: () => Promise.resolve() })
 const eth1 = (...addresses: string[]) => [{ name: 'eth1', addresses, isLoopback: false, isDevice: true }]
 
 test('without a setting, the managers determine the address', () => {
-  assert.deepEqual(addressedDataPath(dataPath({ addr: 'x' }), '', () => eth1('10.1.0.5')).description, {
+  assert.deepEqual(withDataPathAddress(dataPath({ addr: 'x' }), '', () => eth1('10.1.0.5')).description, {
     addr: '',
   })
 })
 
 test('interfaces are not listed for an explicit address or an empty setting', () => {
   for (const desired of ['', '10.1.0.5']) {
-    const path = addressedDataPath(dataPath({ addr: 'x' }), desired, () => assert.fail('listed'))
+    const path = withDataPathAddress(dataPath({ addr: 'x' }), desired, () => assert.fail('listed'))
     assert.equal(path.description.addr, desired)
   }
 })
 
 test('an interface name resolves to its current address', () => {
   let interfaces = eth1('10.1.0.5')
-  const path = addressedDataPath(dataPath({ addr: '', warnings: ['one'] }), 'eth1', () => interfaces)
+  const path = withDataPathAddress(dataPath({ addr: '', warnings: ['one'] }), 'eth1', () => interfaces)
   assert.equal(path.description.addr, '10.1.0.5')
   interfaces = eth1('10.1.0.6')
   assert.equal(path.description.addr, '10.1.0.6')
