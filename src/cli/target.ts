@@ -7,7 +7,7 @@ import type { DaemonEndpoint } from '../client/connection.js'
 import { readContextHosts, type ProcessVariables } from '../client/contexts.js'
 import { DaemonClient } from '../client/daemon-client.js'
 import { chooseContext, findEndpoint, needsFlags } from '../client/endpoint.js'
-import { aimed, type TargetFlags } from '../model/problems/aimed-commands.js'
+import { insertTargetFlags, type TargetFlags } from '../model/problems/aimed-commands.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
 import { editOutput } from './output.js'
@@ -146,7 +146,7 @@ export function repeatInRemedies(flags: readonly string[]): void {
 /** Adds `targetFlags` to the commands in a text. */
 export function addTargetFlags(text: string): string {
   const { docker, skep } = targetFlags()
-  return text.replace(/.+/g, (line) => aimed(line, { docker, skep: [...skep, ...leadingFlags] }))
+  return text.replace(/.+/g, (line) => insertTargetFlags(line, { docker, skep: [...skep, ...leadingFlags] }))
 }
 
 /** Applies `addTargetFlags` to all output, except for JSON and for the lines of containers' logs, which follow a `|`. */

@@ -4,7 +4,7 @@ import { call, checkShape, type Api } from '../routes/call.js'
 import { getMounts } from '../compose/files/binds.js'
 import { volumesShape } from '../client/responses.js'
 import { isPlainVolume } from '../model/volumes/local-volumes.js'
-import { argv, inline } from '../model/text/shell.js'
+import { argv, quoteCommand } from '../model/text/shell.js'
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { stackLabel } from '../model/stacks/stack.js'
 import { filtersQuery, withMarkedLineBreaks } from '../client/daemon-client.js'
@@ -70,7 +70,7 @@ export async function checkExistingVolumes(
 }
 
 function fixHint(name: string): string {
-  return `To apply the file's settings, give it a new \`name\`, or delete it with ${inline(argv('skep volume rm', name))}`
+  return `To apply the file's settings, give it a new \`name\`, or delete it with ${quoteCommand(argv('skep volume rm', name))}`
 }
 
 /** How an existing volume compares with its declaration. `conflict` fails the deployment, and `unsure` only warns. */

@@ -1,6 +1,6 @@
 import Type from 'typebox'
 import { Shape } from '../model/validation/shape.js'
-import { argv, inline } from '../model/text/shell.js'
+import { argv, quoteCommand } from '../model/text/shell.js'
 import { call, checkShape, type Api } from '../routes/call.js'
 import { nodeNetworks } from '../compose/stack/service.js'
 import { tolerating } from '../client/client.js'
@@ -21,7 +21,7 @@ const checks = {
   async networks(api, name) {
     if (nodeNetworks.includes(name)) return undefined
     const network = await find(api, 'networks', name)
-    const create = inline(argv('docker network create --driver overlay --attachable', name))
+    const create = quoteCommand(argv('docker network create --driver overlay --attachable', name))
     if (network === undefined) return `network ${name} does not exist; create it with ${create}`
     return network.Scope === 'swarm'
       ? undefined
@@ -35,13 +35,13 @@ const checks = {
       return `volume ${name} is a cluster volume; mount it with 'type: cluster', or the task gets an empty local volume`
     if (found !== undefined) return undefined
     if (mountTypes.includes('cluster'))
-      return `cluster volume ${name} does not exist; create it with ${inline(argv('docker volume create --driver PLUGIN --type mount', name))}`
+      return `cluster volume ${name} does not exist; create it with ${quoteCommand(argv('docker volume create --driver PLUGIN --type mount', name))}`
     const { volumes, warnings } = await call(api, 'GET /skep/v1/volumes', {
       query: { skipSizes: true, names: [name] },
     })
     if (volumes.some((volume) => volume.name === name)) return undefined
     const unasked = warnings.length === 0 ? '' : ` (${warnings.join('; ')})`
-    return `no node has volume ${name}${unasked}; create it with ${inline(argv('docker volume create', name))}`
+    return `no node has volume ${name}${unasked}; create it with ${quoteCommand(argv('docker volume create', name))}`
   },
   secrets: (api, name) => whyMissing(api, 'secret', name),
   configs: (api, name) => whyMissing(api, 'config', name),
@@ -76,7 +76,7 @@ export async function checkExternals(
 
 async function whyMissing(api: Api, kind: string, name: string): Promise<string | undefined> {
   if ((await find(api, `${kind}s`, name)) !== undefined) return undefined
-  return `${kind} ${name} does not exist; create it with ${inline(argv(`docker ${kind} create`, name, 'FILE'))}`
+  return `${kind} ${name} does not exist; create it with ${quoteCommand(argv(`docker ${kind} create`, name, 'FILE'))}`
 }
 
 function find(api: Api, kind: string, name: string) {

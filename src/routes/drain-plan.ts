@@ -19,7 +19,7 @@ import {
 import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import { acceptsTasks } from '../model/nodes/node-absence.js'
 import { getHostname, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
-import { argv, inline } from '../model/text/shell.js'
+import { argv, quoteCommand } from '../model/text/shell.js'
 import {
   isActiveTask,
   isAssigned,
@@ -98,7 +98,7 @@ export class DrainPlanner {
   async #planMove(copy: LocalVolume): Promise<Move | string> {
     const view = this.#view
     if (isTemplate(copy)) {
-      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': nodeArgument(view, this.#node) }))}, and scale it up again`
+      return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${quoteCommand(argv('skep volume use', copy.source, 'NODE', { '--from': nodeArgument(view, this.#node) }))}, and scale it up again`
     }
     const running = findActiveMove(view, copy.source)
     if (running?.from.nodeId === this.#node.id)

@@ -35,7 +35,7 @@ import { listNamedChanges, type PlannedRelease } from './services/named-changes.
 import { checkPortsAreFree } from './taken-ports.js'
 import { checkPortsAreReachable, reachWarning } from './networks/reach.js'
 import { printable } from '../model/text/printable.js'
-import { argv, inline } from '../model/text/shell.js'
+import { argv, quoteCommand } from '../model/text/shell.js'
 import { serve, type RequestOf } from './serve.js'
 import { stackNotFound } from '../manager/control/lookup.js'
 import { awaitDeployment } from './progress/index.js'
@@ -480,7 +480,7 @@ async function checkNewNetworks(
     if (taken.includes(name)) {
       throw new SwarmError(
         'AlreadyExists',
-        `network with name ${name} already exists on the manager's host: remove it there with 'docker compose down' or ${inline(argv('docker network rm', name))}, or choose another name`,
+        `network with name ${name} already exists on the manager's host: remove it there with 'docker compose down' or ${quoteCommand(argv('docker network rm', name))}, or choose another name`,
       )
     }
     if (await isNetworkPlugin(engine, driver)) plugins.push(driver)

@@ -1,5 +1,5 @@
 import { ownValue } from '../../../src/env/own.js'
-import { argv, inline } from '../../../src/model/text/shell.js'
+import { argv, quoteCommand } from '../../../src/model/text/shell.js'
 import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'
@@ -58,7 +58,9 @@ async function previewAvailability(node: Node, availability: Availability): Prom
   const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
   const notes = tasks.length === 0 ? ['No task runs here.'] : describeOutcomes(tasks.filter(isHarmless))
   if (tasks.some((task) => task.leavesData))
-    notes.push(`To move the volumes too, run ${inline(argv('skep drain --move-data', hostname(node)))}.`)
+    notes.push(
+      `To move the volumes too, run ${quoteCommand(argv('skep drain --move-data', hostname(node)))}.`,
+    )
   if (node.ManagerStatus !== undefined) notes.push('The node stays a manager.')
   return { changes, notes, warnings: describeOutcomes(tasks.filter((task) => !isHarmless(task))) }
 }

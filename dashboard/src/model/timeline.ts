@@ -1,4 +1,4 @@
-import { endWords } from '../../../src/model/tasks/task-end.js'
+import { formatTaskEnd } from '../../../src/model/tasks/task-end.js'
 import type { Revision, SwarmEvent } from '../api/types.js'
 import { shortImage } from './format.js'
 import type { Mark } from './marks.js'
@@ -61,7 +61,7 @@ export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
     case 'task': {
       const { 'state.new': state = '', 'service.name': service = '', service: serviceId = '' } = attributes
       if (!hasFailed(state)) return undefined
-      const end = endWords({
+      const end = formatTaskEnd({
         state,
         error: attributes['error'],
         exitCode: Number(attributes['exitCode'] ?? 0),

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks'
-import { aimed, type TargetFlags } from '../../../src/model/problems/aimed-commands.js'
+import { insertTargetFlags, type TargetFlags } from '../../../src/model/problems/aimed-commands.js'
 import { commandLine, type Argv } from '../../../src/model/text/shell.js'
 
 const shownMs = 1500
@@ -7,7 +7,7 @@ const target = decodeURIComponent(document.documentElement.dataset['target'] ?? 
 
 /** Adds flags such as `--context prod` to the commands in a text, if `skep ui` has passed any to the page. */
 export const addTargetFlags = (text: string): string =>
-  target === '' ? text : aimed(text, JSON.parse(target) as TargetFlags)
+  target === '' ? text : insertTargetFlags(text, JSON.parse(target) as TargetFlags)
 
 /** Shows an equivalent terminal command, with a button to copy it. */
 export function Command({ words, label = 'Copy' }: { readonly words: Argv; readonly label?: string }) {

@@ -1,4 +1,4 @@
-import { endWords } from '../../../src/model/tasks/task-end.js'
+import { formatTaskEnd } from '../../../src/model/tasks/task-end.js'
 import { crashLooping, nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
@@ -53,7 +53,7 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
 }
 
 export const describeEnd = ({ Status }: Task) =>
-  endWords({
+  formatTaskEnd({
     state: Status.State,
     error: Status.Err,
     failure: Status.Failure,

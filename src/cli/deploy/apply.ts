@@ -8,7 +8,7 @@ import type { Stack } from '../../compose/stack/stack.js'
 import type { Stage } from '../../model/stacks/deployment.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { errorText } from '../../model/errors.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
 import { stackQuery, type Remarks } from '../../deploy/draft.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
@@ -183,7 +183,9 @@ async function followUntilInterrupted(
   const display = new ServiceDisplay(env, process.stdout, followed.services)
   const leave = () => {
     display.close()
-    console.error(`! The deployment goes on. To follow it, run ${inline(argv('skep status', followed.name))}`)
+    console.error(
+      `! The deployment goes on. To follow it, run ${quoteCommand(argv('skep status', followed.name))}`,
+    )
     process.kill(process.pid, 'SIGINT')
   }
   process.once('SIGINT', leave)

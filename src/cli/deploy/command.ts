@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { parseDurationMs } from '../../model/text/duration.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
 import {
@@ -107,7 +107,7 @@ async function meansStack(api: DaemonClient, name: string, timeout: string): Pro
   const isDeployed = async (stack: string) => (await listStackServices(api, stack)).length > 0
   if (here !== undefined && (await isDeployed(here)) && !(await isDeployed(name)))
     throw new Error(
-      `project ${here} has no service ${name}. To deploy it as a second stack, run ${inline(argv('skep deploy -p', name))}`,
+      `project ${here} has no service ${name}. To deploy it as a second stack, run ${quoteCommand(argv('skep deploy -p', name))}`,
     )
   return true
 }

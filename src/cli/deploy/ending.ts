@@ -1,7 +1,7 @@
 // Prints the lines that follow a deployment's progress display: first warnings and notes, then a summary such as "shop
 // is live at https://shop.example". A "site" is a route of Skep's built-in reverse proxy.
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { formatCount } from '../../model/text/units.js'
 import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
@@ -73,7 +73,7 @@ function summarize(
   { elapsedMs, visitors }: ReleaseFigures,
 ): Summary | undefined {
   const { name } = followed
-  const statusCommand = inline(argv('skep status', name))
+  const statusCommand = quoteCommand(argv('skep status', name))
   const requestCounts = visitorLines(visitors, outcome === 'failed')
 
   if (outcome === 'late') {
@@ -196,7 +196,7 @@ function nextStepLines(
       affected.includes(cause.serviceName) &&
       (kind === cause.kind || getTraits(kind).deployment === 'judges'),
   )
-  if (problem === undefined) return [`For its present state, run ${inline(argv('skep status', name))}`]
+  if (problem === undefined) return [`For its present state, run ${quoteCommand(argv('skep status', name))}`]
   // Remove the indent of `formatRemedy`, because `printEnding` adds its own.
   return pickNextStep(problem.remedies)
     .map((step) => bindRollback(step, number))

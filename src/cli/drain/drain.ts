@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
@@ -103,7 +103,7 @@ export class Drain {
     this.#report(plan)
     if (hasData(plan)) {
       return this.#fail(
-        `${name} still has data of ${replicasText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run ${inline(argv('skep drain', name))}.`,
+        `${name} still has data of ${replicasText(plan)}, so this command did not drain it. Fix that, and run it again. To leave the data there, run ${quoteCommand(argv('skep drain', name))}.`,
       )
     }
     const { Version, Spec } = await this.#node(nodeId)
@@ -178,7 +178,7 @@ const isStranded = ({ outcome }: DrainPlan['tasks'][number]) => outcome === 'be 
 
 function strandedText(name: string, { tasks }: DrainPlan): string {
   const names = tasks.filter(isStranded).map(({ taskName }) => taskName)
-  return `No other node can run ${names.join(', ')}, so this command did not drain ${name}. To drain it anyway, run ${inline(argv('docker node update --availability drain', name))}.`
+  return `No other node can run ${names.join(', ')}, so this command did not drain ${name}. To drain it anyway, run ${quoteCommand(argv('docker node update --availability drain', name))}.`
 }
 
 const replicasText = ({ moves, obstacles }: DrainPlan) =>

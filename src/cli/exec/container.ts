@@ -1,7 +1,7 @@
 // Finds the containers that `skep exec` and `skep cp` work on, given a service's name.
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { isWithin } from '../../model/volumes/local-volumes.js'
 import { listWritableMounts } from '../../model/volumes/service-data.js'
 import { call, type Api } from '../../routes/call.js'
@@ -48,7 +48,7 @@ export async function findContainers(
   let replica = 'replica'
   if (index !== undefined) replica += ` ${index}`
   if (node !== undefined) replica += ` on ${node}`
-  throw new Error(`${name} has no running ${replica}: see ${inline(argv('skep ps', name))}`)
+  throw new Error(`${name} has no running ${replica}: see ${quoteCommand(argv('skep ps', name))}`)
 }
 
 /**
@@ -72,7 +72,7 @@ async function lastTasks(
     )
   if (isWritten && !last.every(isKept))
     throw new Error(
-      `${name} does not run, and its next container will lack ${path}, which is in no volume: first run ${inline(argv('skep start', name))}`,
+      `${name} does not run, and its next container will lack ${path}, which is in no volume: first run ${quoteCommand(argv('skep start', name))}`,
     )
   const [service] = await listNamedServices(api, [name])
   const query = { stack: service && getStackName(service) }

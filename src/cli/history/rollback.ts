@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/text/duration.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { changeTexts } from '../change-text.js'
 import { applyStack, defaultTimeout, exitCodes, followService, rollbackCalls } from '../deploy/apply.js'
@@ -99,7 +99,7 @@ async function rollBackService(api: RetryingClient, wanted: string, options: Rol
 }
 
 function suggestHistory(name: string): string {
-  return `choose a number from ${inline(argv('skep history', name))}, and add --to N`
+  return `choose a number from ${quoteCommand(argv('skep history', name))}, and add --to N`
 }
 
 /** Finds a deployment by its number, by default the newest. @throws {Error} if the history lacks it. */

@@ -1,6 +1,6 @@
 // Plans `skep host rm`: the order in which to drain a node, promote a replacement manager, demote the node and remove
 // it. It does no I/O. `remove.ts` runs the steps.
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import { moveText } from '../drain/drain.js'
 import type { ShortPath } from '../names/index.js'
@@ -102,7 +102,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
 
   const obstacles = [
     node.role === 'witness' &&
-      `${hostname} is a witness. Stop it, and run ${inline(argv('docker node rm', describeNode(nodes, node.id)))}`,
+      `${hostname} is a witness. Stop it, and run ${quoteCommand(argv('docker node rm', describeNode(nodes, node.id)))}`,
     others.length === 0
       ? `${hostname} is the only node. Add another host first. To end the swarm, run "docker swarm leave --force" there`
       : successor === undefined &&

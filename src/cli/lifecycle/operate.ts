@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import { tolerating } from '../../client/daemon-client.js'
 import type { ServiceAction } from '../../manager/control/interface.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { exitCodes, followReplicas } from '../deploy/apply.js'
 import { hostOption, stopTimeoutOption } from '../flags.js'
@@ -70,7 +70,9 @@ export async function operate(
     const state = services.find(({ serviceName }) => serviceName === name)?.state
     const hasNoReplicas = action !== 'stop' && kind === 'service' && state === 'stopped'
     if (hasNoReplicas && isNamed)
-      throw new Error(`${name} has no replicas to ${action}: run ${inline(argv('skep scale', `${name}=1`))}`)
+      throw new Error(
+        `${name} has no replicas to ${action}: run ${quoteCommand(argv('skep scale', `${name}=1`))}`,
+      )
     const affected = services.map(({ serviceName }) => serviceName).sort()
     if (kind === 'stack') changed.push({ name, replicasOf: kind, services: affected })
     else changed.push(...new Set([name, ...affected]))
@@ -93,7 +95,7 @@ async function mustTouchOnly(api: Api, subjects: readonly StackOrService[]): Pro
     const other = effects.find(({ serviceName }) => !subjects.some(({ name }) => name === serviceName))
     if (other !== undefined)
       throw new Error(
-        `${other.serviceName} would get new containers too: leave out --no-deps, or run ${inline(argv('docker service update --force', id))}`,
+        `${other.serviceName} would get new containers too: leave out --no-deps, or run ${quoteCommand(argv('docker service update --force', id))}`,
       )
   }
 }

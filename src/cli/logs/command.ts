@@ -4,7 +4,7 @@ import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { readFrames } from '../../client/multiplexed.js'
 import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/text/printable.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { parseTime } from '../../model/text/time.js'
 import { call, open } from '../../routes/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
@@ -62,7 +62,7 @@ too. Without a name, prints those of this directory's Compose project. Exits wit
       for (const name of services) {
         const tasks = await listTasks(api, { service: [name] })
         if (!tasks.some(({ Slot }) => Slot === index))
-          throw new Error(`${name} has no replica ${index}: see ${inline(argv('skep ps', name))}`)
+          throw new Error(`${name} has no replica ${index}: see ${quoteCommand(argv('skep ps', name))}`)
       }
     }
     await printLogs(api, services, options)

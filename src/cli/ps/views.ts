@@ -1,6 +1,6 @@
 // Compose's `port`, `images` and `stats`, which show parts of what `skep ps` finds.
 import { Command } from 'commander'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { runDocker } from '../exec/docker.js'
 import { choiceOption, hostOption, tableFormatOption, wholeNumber } from '../flags.js'
@@ -25,7 +25,7 @@ export const portCommand = new Command('port')
       .find((candidate) => candidate.target === port && candidate.protocol === protocol)
     if (binding === undefined)
       throw new Error(
-        `no running replica of ${service} publishes ${port}/${protocol}: see ${inline(argv('skep ps', service))}`,
+        `no running replica of ${service} publishes ${port}/${protocol}: see ${quoteCommand(argv('skep ps', service))}`,
       )
     console.log(`${binding.address ?? '0.0.0.0'}:${binding.published}`)
   })

@@ -4,7 +4,7 @@ import { groupBy } from '../../env/group-by.js'
 import { ownValue } from '../../env/own.js'
 import type { Remedy, Problem, Warning } from '../../manager/problems/problem.js'
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
-import { argv, commandLine, inline } from '../../model/text/shell.js'
+import { argv, commandLine, quoteCommand } from '../../model/text/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts } from '../change-text.js'
@@ -106,7 +106,7 @@ export function formatProblemLines(
     const shown = service === undefined ? remedies : pickNextStep(remedies)
     lines.push(...shown.flatMap(formatRemedy))
     if (service !== undefined && shown.length < remedies.length)
-      lines.push(`  For other remedies, run ${inline(argv('skep status', service))}.`)
+      lines.push(`  For other remedies, run ${quoteCommand(argv('skep status', service))}.`)
     if (getTraits(kind).acknowledgement !== 'none')
       lines.push(
         ...formatRemedy({ text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }),

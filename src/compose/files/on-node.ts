@@ -11,7 +11,7 @@ import {
   type ServiceData,
   type StoredData,
 } from '../../model/volumes/service-data.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { listDeployedDataMounts } from '../stack/local-data.js'
@@ -220,7 +220,7 @@ async function shouldUseCheckoutFiles(
     const dataLocation = `${nodePath} on ${hostnames || 'its node'}`
     const howToSwitch =
       source === nodePath
-        ? `run ${inline(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
+        ? `run ${quoteCommand(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
         : `add ${leaveDataFlags(mounts)}`
     throw refusal(
       `${name} has files here, but the data of ${data[0]?.writer.spec.Name} is in ${dataLocation}. To keep that data, move ${source} on ${hostname} out of the way, or deploy from a machine that is not a node. To use the files here instead, ${howToSwitch}`,

@@ -28,7 +28,7 @@ import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { BackupTarget, LocalVolume } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
 import { formatTime, parseTime } from '../../model/text/time.js'
@@ -136,7 +136,7 @@ export function registerBackupRoutes(
     if (found === undefined)
       throw new SwarmError(
         'NotFound',
-        `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${inline(argv('skep backup ls', ...names.slice(0, 1)))}`,
+        `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${quoteCommand(argv('skep backup ls', ...names.slice(0, 1)))}`,
       )
     if (as === '' && body.replace !== true) {
       const { mustBeLost } = await import('./manager/survivors.js')

@@ -23,7 +23,7 @@ import { nanosPerMs } from '../../model/text/duration.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
 import { getHostname, type Cluster, type Role } from '../../model/objects.js'
-import { inline } from '../../model/text/shell.js'
+import { quoteCommand } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -236,7 +236,10 @@ function checkEngineKind(view: Pick<View, 'clusters' | 'nodes'>, isSimulated: bo
   const reason = isSimulated
     ? 'this node is simulated, but the swarm has real nodes. Start skepd with a container engine'
     : "this node is real, but the swarm's nodes are simulated. Start their skepd with a container engine"
-  throw clusterError('FailedPrecondition', `${reason}, or run ${inline(allowSimulatedCommand)} on a manager`)
+  throw clusterError(
+    'FailedPrecondition',
+    `${reason}, or run ${quoteCommand(allowSimulatedCommand)} on a manager`,
+  )
 }
 
 /** Allows only one witness (a Raft voter without cluster state), because two could outvote the real managers. */

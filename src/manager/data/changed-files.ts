@@ -10,7 +10,7 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { createdClusterMs, type LocalVolume, type Service, type Task } from '../../model/objects.js'
 import { listDataTargets, listWritableMounts } from '../../model/volumes/service-data.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Mount, TaskSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, runsAsDesired } from '../../model/tasks/task-predicates.js'
@@ -67,7 +67,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
   const stack = getStackName(service)
   const sinceMs = service.good?.untilMs ?? findOpenDeployment(view, stack)?.attempt.startedAtMs
   if (sinceMs === undefined || oldImage === identifyImage(service.spec.TaskTemplate)) return undefined
-  const risk = `${inline(argv('skep rollback', stack ?? previous.Name))} would start the old image on those files, and it may crash or destroy data`
+  const risk = `${quoteCommand(argv('skep rollback', stack ?? previous.Name))} would start the old image on those files, and it may crash or destroy data`
 
   for (const copy of view.localVolumes.by('service', previous.Name)) {
     const { lastChange } = copy

@@ -21,7 +21,7 @@ import {
 import { isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, NodeRef, Service, DataMarker, Task } from '../../model/objects.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
@@ -79,7 +79,7 @@ export function useCopy(
   const sourcesHaveFiles = sources.some((copy) => copy.marker?.hasFiles !== false)
   if (marker.hasFiles === false && !wasEmpty && sourcesHaveFiles) {
     throw wrongState(
-      `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run ${inline(argv('skep volume forget', name))} to start without it`,
+      `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run ${quoteCommand(argv('skep volume forget', name))} to start without it`,
     )
   }
   const others = sources.filter(({ id }) => id !== target.id)

@@ -5,7 +5,7 @@ import { parseBackupRules } from '../../model/backups/backups.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
 import { parseVolumeName, parseServiceName, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
 import { listCopies, findCopy, findReplicaService } from './copies.js'
 
@@ -93,13 +93,13 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const warnings = [`${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`]
   if (outage?.mayStillWrite ?? mayStillWrite(view, move)) warnings.push(formatOldWriter(move))
   if (mayRestoreDump(view, replica, move)) {
-    const command = inline(argv('skep backup now', parseServiceName(replica)))
+    const command = quoteCommand(argv('skep backup now', parseServiceName(replica)))
     warnings.push(
       `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${command}`,
     )
   }
   for (const job of jobs) {
-    const command = inline(argv('docker service update --detach --force', job))
+    const command = quoteCommand(argv('docker service update --detach --force', job))
     const remedy = rerunsJobs ? 'It runs again' : `To repeat it after the restore, run ${command}`
     warnings.push(`the backup lacks the work of ${job}, which finished later. ${remedy}`)
   }

@@ -5,7 +5,7 @@ import { formatSecond } from '../../model/volumes/data-check.js'
 import { describeLock } from '../../model/volumes/lock.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Copy, DataWait } from '../../model/objects.js'
-import { argv, inline, type Argv } from '../../model/text/shell.js'
+import { argv, quoteCommand, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -27,7 +27,7 @@ export function waitText(view: View, wait: DataWait, visibility = fullVisibility
 }
 
 export function describeRemedy({ goal, command }: DataRemedy): string {
-  return command === undefined ? goal : `run ${inline(command)} to ${goal}`
+  return command === undefined ? goal : `run ${quoteCommand(command)} to ${goal}`
 }
 
 /**

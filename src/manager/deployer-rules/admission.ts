@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
@@ -177,6 +177,6 @@ export function mustAllowExec(user: User, view: View, task: Task): void {
     user.stacks.some((stack) => isNamedAfter(stack, Source)),
   )
   if (hasVolume !== true || labels[confinedLabel] !== undefined) return
-  const text = `an administrator started this task, so no node has checked its volumes. Replace it with ${inline(argv('docker service update --force', name))}`
+  const text = `an administrator started this task, so no node has checked its volumes. Replace it with ${quoteCommand(argv('docker service update --force', name))}`
   throw refusalError(user.id, { kind: 'service', name, field: 'TaskTemplate.ContainerSpec.Mounts', text })
 }

@@ -1,7 +1,7 @@
 import { normalizePem, parseCertificate } from '../../ca/index.js'
 import { hasRetiredKey } from '../../model/networks/data-path.js'
 import { getHostname, type Cluster, type Node, type User } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -52,7 +52,7 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
 function describeDownNode(view: View, node: Node): string {
   const name = nodeArgument(view, node)
   const demote = node.spec.Role === 'manager' && !node.witness ? 'demote it and ' : ''
-  return `node ${name} is down: start it, or ${demote}run ${inline(argv('docker node rm --force', name))}`
+  return `node ${name} is down: start it, or ${demote}run ${quoteCommand(argv('docker node rm --force', name))}`
 }
 
 export const joinTokens: KeyFinder = () => ({

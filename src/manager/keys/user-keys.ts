@@ -3,7 +3,7 @@ import { groupBy } from '../../env/group-by.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import type { Service } from '../../model/objects.js'
 import { Shape } from '../../model/validation/shape.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { getTlsSecret } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
@@ -95,7 +95,7 @@ function listLogins(
 export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target } }) => {
   if (target === undefined || target.credentials === '') return undefined
   const command = argv('skep backup target', target.url, { '--credentials': 'FILE', '--key-file': 'KEY' })
-  const remedy = `Create new credentials for the backup target, set them with ${inline(command)}, and then delete the old ones. Until then, a thief can delete all backups.`
+  const remedy = `Create new credentials for the backup target, set them with ${quoteCommand(command)}, and then delete the old ones. Until then, a thief can delete all backups.`
   return { names: [target.url], remedies: [{ text: remedy }] }
 }
 
@@ -108,7 +108,7 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
   return {
     names: hooks.map(({ host }) => host),
     remedies: hooks.map(({ label, host }) => ({
-      text: `Delete the webhook at ${host}, and set a new one with ${inline(argv('skep label', `${label}=URL`))}.`,
+      text: `Delete the webhook at ${host}, and set a new one with ${quoteCommand(argv('skep label', `${label}=URL`))}.`,
     })),
   }
 }

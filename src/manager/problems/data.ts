@@ -27,7 +27,7 @@ import {
 } from '../../model/objects.js'
 import { findMountAt } from '../../model/volumes/service-data.js'
 import { listLiveReleases } from '../../model/services/releases.js'
-import { argv, commandLine, inline } from '../../model/text/shell.js'
+import { argv, commandLine, quoteCommand } from '../../model/text/shell.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { isRollback } from '../../model/services/update-state.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
@@ -179,7 +179,7 @@ export function findFailedInitProblems(view: View): readonly Problem[] {
     const node = nodeArgument(view, copy)
     const erase =
       copy.type === 'volume'
-        ? `run ${inline(argv('skep volume rm', copy.source, { '--node': node }))}`
+        ? `run ${quoteCommand(argv('skep volume rm', copy.source, { '--node': node }))}`
         : `empty that directory on ${node}`
     return {
       id: failedInitId(copy),
@@ -191,7 +191,7 @@ export function findFailedInitProblems(view: View): readonly Problem[] {
           ...(view.tasks.get(taskId) && { command: argv('docker service logs', taskId) }),
         },
         {
-          text: `To start afresh without this data, run ${inline(argv('skep down', ...services))}. Then ${erase}, and deploy a correction.`,
+          text: `To start afresh without this data, run ${quoteCommand(argv('skep down', ...services))}. Then ${erase}, and deploy a correction.`,
         },
       ],
       services,
@@ -314,7 +314,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
   if (writer !== undefined) {
     return [
       {
-        text: `Run ${inline(argv('docker stop', writer))} on ${node}. Remove that container, so that no reboot starts it again.`,
+        text: `Run ${quoteCommand(argv('docker stop', writer))} on ${node}. Remove that container, so that no reboot starts it again.`,
       },
     ]
   }

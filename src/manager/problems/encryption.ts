@@ -5,7 +5,7 @@ import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
 import { getHostname, type Cluster, type Node } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import {
   isHiddenByNat,
@@ -93,6 +93,6 @@ function warnOfClearText(view: View): readonly Warning[] {
   const nodes = listDataPathNodes(view)
   const isPublic = ({ dataPath, status }: Node) => isPublicAddress(dataPath?.addr || status.addr)
   if (nodes.length < 2 || !nodes.some(isPublic)) return []
-  const text = `nodes have public addresses, and the traffic between them is not encrypted. To encrypt it, run ${inline(encryptCommand)}`
+  const text = `nodes have public addresses, and the traffic between them is not encrypted. To encrypt it, run ${quoteCommand(encryptCommand)}`
   return [{ text, services: [] }]
 }

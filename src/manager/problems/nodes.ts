@@ -6,7 +6,7 @@ import { wantsEncryption } from '../../model/networks/encryption.js'
 import { formatPressure, type DiskPressure } from '../../model/nodes/disk.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
-import { argv, commandLine, inline } from '../../model/text/shell.js'
+import { argv, commandLine, quoteCommand } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -107,7 +107,7 @@ export function findUnfinishedJoinWarnings({ view, unixMs }: ProblemFacts): read
     .unsorted()
     .filter(({ description, createdAtMs }) => description === undefined && unixMs - createdAtMs > slowJoinMs)
     .map(({ id }) => ({
-      text: `node ${id} began to join, but has never connected. If its host has given up, run ${inline(argv('docker node rm', id))}`,
+      text: `node ${id} began to join, but has never connected. If its host has given up, run ${quoteCommand(argv('docker node rm', id))}`,
       services: [],
     }))
 }

@@ -1,6 +1,6 @@
 // Warns in `skep status` when a user's credential for the swarm's API is about to expire.
 import type { User } from '../../model/objects.js'
-import { argv, inline, type Argv } from '../../model/text/shell.js'
+import { argv, quoteCommand, type Argv } from '../../model/text/shell.js'
 import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/schema.js'
 import type { ProblemFacts, Warning } from './problem.js'
@@ -30,7 +30,7 @@ export function findExpiryWarnings({ view, unixMs }: ProblemFacts): readonly War
     const noticeMs = Math.min(longestNoticeMs, (expiresAtMs - createdAtMs) * noticeFraction)
     if (unixMs < expiresAtMs - noticeMs || unixMs >= expiresAtMs) return []
     return {
-      text: `the credential of user ${id} expires at ${formatTime(expiresAtMs)}. An administrator renews it with ${inline(renewalCommand(user))}`,
+      text: `the credential of user ${id} expires at ${formatTime(expiresAtMs)}. An administrator renews it with ${quoteCommand(renewalCommand(user))}`,
       // Naming the services makes each deployment print the warning, so that it shows up in the log of a CI job.
       services: deployedBy(view, user).map(({ spec }) => spec.Name),
     }

@@ -4,7 +4,7 @@
 import Type, { type Static } from 'typebox'
 import { sleep, type Env } from '../../env/env.js'
 import { Shape } from '../../model/validation/shape.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { chosenSettings, getEndpointRequest } from '../../node/attachments/requests.js'
@@ -258,13 +258,13 @@ export async function checkStandalone(
   const { Status, ExitCode } = inspected.State
   if (Status !== 'running')
     return [
-      `container ${name} started, but has exited with code ${ExitCode}: see ${inline(argv('docker logs', name))}`,
+      `container ${name} started, but has exited with code ${ExitCode}: see ${quoteCommand(argv('docker logs', name))}`,
     ]
   const connected = listEndpoints(inspected).filter(({ endpoint }) => endpoint.EndpointID)
   return Object.keys(networks)
     .filter((network) => !connected.some((endpoint) => endpoint.network === network))
     .map(
       (network) =>
-        `container ${name} lacks a network: run ${inline(argv('docker network connect', network, name))}`,
+        `container ${name} lacks a network: run ${quoteCommand(argv('docker network connect', network, name))}`,
     )
 }

@@ -3,7 +3,7 @@
 // its data is.
 import { listSpecMounts, isTemplate, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import { listDataMounts } from '../../model/volumes/mount-kinds.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
 import { declareBindData } from './placements.js'
@@ -57,7 +57,7 @@ export function describeIdleData(objects: SwarmObjects, inventories: Inventories
     if (hostnames.length === 1) {
       lines.push(`${location}. Its first replica will start there`)
     } else {
-      const command = inline(argv('skep volume use', volume.source, 'NODE'))
+      const command = quoteCommand(argv('skep volume use', volume.source, 'NODE'))
       lines.push(`${location}. Nothing shows which copy is right. Before you scale it up, run ${command}`)
     }
   }

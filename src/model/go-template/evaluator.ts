@@ -1,7 +1,7 @@
 import { ownValue } from '../../env/own.js'
 import { errorText } from '../errors.js'
 import { printed } from './format.js'
-import { shownAlone, type TemplateFunction } from './functions.js'
+import { toPrintableValue, type TemplateFunction } from './functions.js'
 import {
   describe,
   type TemplateCommand,
@@ -111,7 +111,7 @@ class Evaluator {
         const value = this.#pipe(node.pipe, dot)
         if (node.pipe.variables.length > 0) return undefined
         if (typeof value !== 'string') this.#steps.chargeCharacters(estimateLength(value))
-        this.#write(printed(shownAlone(value)))
+        this.#write(printed(toPrintableValue(value)))
         return undefined
       }
       case 'template':
@@ -165,7 +165,8 @@ class Evaluator {
       const isByte = typeof over === 'object'
       for (let value = 0n; value < (isByte ? over.value : over); value++)
         yield [undefined, isByte ? { kind: 'uint8', value } : value]
-    } else if (over !== undefined) throw this.#error(`range can't iterate over ${printed(shownAlone(over))}`)
+    } else if (over !== undefined)
+      throw this.#error(`range can't iterate over ${printed(toPrintableValue(over))}`)
   }
 
   #call(node: TemplateCall, dot: TemplateValue): void {

@@ -19,41 +19,44 @@ export interface TemplateFunction {
 }
 
 type Call = (...args: readonly TemplateValue[]) => TemplateValue
-const any = (count: number, call: Call): TemplateFunction => ({
+const defineFixedArity = (count: number, call: Call): TemplateFunction => ({
   parameters: Array<Parameter>(count).fill('any'),
   call: (args) => call(...args),
 })
-const anyMore = (count: number, call: Call): TemplateFunction => ({ ...any(count, call), rest: 'any' })
+const defineVariadic = (count: number, call: Call): TemplateFunction => ({
+  ...defineFixedArity(count, call),
+  rest: 'any',
+})
 
 /** The built-in functions of Go templates. Behaviour: go text/template/funcs.go. */
 export const builtins: Readonly<Record<string, TemplateFunction>> = {
   // The evaluator short-circuits `and` and `or`, so the last argument that they receive is always the result.
-  and: anyMore(1, (...args) => args.at(-1)),
-  or: anyMore(1, (...args) => args.at(-1)),
-  not: any(1, (arg) => !isTrue(arg)),
-  call: anyMore(1, call),
-  len: any(1, length),
-  index: anyMore(1, index),
-  slice: anyMore(1, slice),
-  print: anyMore(0, (...args) => print(args)),
-  println: anyMore(0, (...args) => `${args.map((arg) => printed(arg)).join(' ')}\n`),
+  and: defineVariadic(1, (...args) => args.at(-1)),
+  or: defineVariadic(1, (...args) => args.at(-1)),
+  not: defineFixedArity(1, (arg) => !isTrue(arg)),
+  call: defineVariadic(1, call),
+  len: defineFixedArity(1, length),
+  index: defineVariadic(1, index),
+  slice: defineVariadic(1, slice),
+  print: defineVariadic(0, (...args) => print(args)),
+  println: defineVariadic(0, (...args) => `${args.map((arg) => printed(arg)).join(' ')}\n`),
   printf: {
     parameters: ['string'],
     rest: 'any',
     call: ([format, ...args], steps) => printf(asText(format), args, steps),
   },
-  html: anyMore(0, (...args) => escapeHtml(printable(args))),
-  js: anyMore(0, (...args) => escapeJs(printable(args))),
-  urlquery: anyMore(0, (...args) => escapeQuery(printable(args))),
-  eq: anyMore(1, (first, ...others) => {
+  html: defineVariadic(0, (...args) => escapeHtml(printable(args))),
+  js: defineVariadic(0, (...args) => escapeJs(printable(args))),
+  urlquery: defineVariadic(0, (...args) => escapeQuery(printable(args))),
+  eq: defineVariadic(1, (first, ...others) => {
     if (others.length === 0) throw new Error('missing argument for comparison')
     return others.some((other) => isEqual(first, other))
   }),
-  ne: any(2, (a, b) => !isEqual(a, b)),
-  lt: any(2, (a, b) => isLess(a, b)),
-  le: any(2, (a, b) => isLess(a, b) || isEqual(a, b)),
-  gt: any(2, (a, b) => !isLess(a, b) && !isEqual(a, b)),
-  ge: any(2, (a, b) => !isLess(a, b)),
+  ne: defineFixedArity(2, (a, b) => !isEqual(a, b)),
+  lt: defineFixedArity(2, (a, b) => isLess(a, b)),
+  le: defineFixedArity(2, (a, b) => isLess(a, b) || isEqual(a, b)),
+  gt: defineFixedArity(2, (a, b) => !isLess(a, b) && !isEqual(a, b)),
+  ge: defineFixedArity(2, (a, b) => !isLess(a, b)),
 }
 
 /** @throws {Error} if the value is not a string. This cannot happen for a parameter declared as `string`. */
@@ -74,11 +77,11 @@ function print(args: readonly TemplateValue[]): string {
 
 /** Converts the arguments of `html`, `js` and `urlquery` to the text to escape. */
 function printable(args: readonly TemplateValue[]): string {
-  return print(args.map((arg) => shownAlone(arg)))
+  return print(args.map((arg) => toPrintableValue(arg)))
 }
 
 /** Prepares a value for output: nil becomes `<no value>`, and a pointer becomes its target. */
-export function shownAlone(value: TemplateValue): TemplateValue {
+export function toPrintableValue(value: TemplateValue): TemplateValue {
   if (value === undefined) return '<no value>'
   const isPointer = typeof value === 'object' && value.kind === 'struct' && value.type.startsWith('*')
   return isPointer ? { ...value, type: value.type.slice(1) } : value

@@ -56,7 +56,7 @@ const trailingSpaces = /(?<![ \t\r\n])[ \t\r\n]+$/
 const rightDelimiter = /[ \t\r\n]-\}\}[ \t\r\n]*|\}\}/y
 const name = new RegExp(String.raw`[.$]?${alphanumeric}*`, 'uy')
 /** Characters that may not follow a number. */
-const oneMore = new RegExp(alphanumeric, 'uy')
+const alphanumericAfterNumber = new RegExp(alphanumeric, 'uy')
 /** Characters that may follow a name. */
 const terminator = /[ \t\r\n.,|:)(]|\}\}|$/y
 const quotes: Readonly<Record<string, readonly [pattern: RegExp, what: string]>> = {
@@ -178,7 +178,7 @@ class Lexer {
   #number(at: number): Token {
     const real = this.#take(number) ?? ''
     const imaginary = /[+-]/.test(this.#source.charAt(this.#at)) ? this.#take(number) : undefined
-    const after = this.#take(oneMore)
+    const after = this.#take(alphanumericAfterNumber)
     const text = real + (imaginary ?? '') + (after ?? '')
     const isNumber = after === undefined && imaginary?.endsWith('i') !== false
     return isNumber

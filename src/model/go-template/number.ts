@@ -5,14 +5,14 @@ import { goQuote } from './quote.js'
 const integer =
   /^([+-]?)(0[xX](?:_?[\da-fA-F])+|0[bB](?:_?[01])+|0[oO](?:_?[0-7])+|0(?:_?[0-7])*|[1-9](?:_?\d)*)$/
 const hexFloat = /^([+-]?)0[xX]([\da-fA-F]*)\.?([\da-fA-F]*)[pP]([+-]?\d+)$/
-const most = 2n ** 64n
+const integerLimit = 2n ** 64n
 /** Limits the length of a literal, because parsing a bigint takes quadratic time. */
-const mostDigits = 1000
+const maxDigits = 1000
 
 /** Parses a number literal: Go's `int` becomes a bigint, `float64` a number. @throws {Error} with Go's message. */
 export function readNumber(text: string): bigint | number {
   if (text.endsWith('i')) throw new Error('complex numbers are not supported')
-  if (text.length > mostDigits) throw new Error(`a number has more than ${mostDigits} digits`)
+  if (text.length > maxDigits) throw new Error(`a number has more than ${maxDigits} digits`)
   const whole = readInteger(text)
   const looksWhole = !/[.eEpP]/.test(text) || /^0[xX][^pP]*$/.test(text)
   if (whole !== undefined) return looksWhole ? whole : Number(whole)
@@ -27,7 +27,7 @@ function readInteger(text: string): bigint | undefined {
   if (digits === undefined) return undefined
   const plain = digits.replaceAll('_', '').replace(/^0(?=\d)/, '0o')
   const value = sign === '-' ? -BigInt(plain) : BigInt(plain)
-  return value >= -most / 2n && value < most ? value : undefined
+  return value >= -integerLimit / 2n && value < integerLimit ? value : undefined
 }
 
 function readFloat(text: string): number {

@@ -59,7 +59,7 @@ class Printer {
     else {
       const value = this.#args[this.#arg++]
       this.#steps.chargeCharacters(estimateLength(value, (flags.width ?? 0) + (flags.precision ?? 0)))
-      this.#out += formatValue(value, verb, verb === 'v' ? forValues(flags) : flags)
+      this.#out += formatValue(value, verb, verb === 'v' ? toValueFlags(flags) : flags)
     }
   }
 
@@ -131,6 +131,6 @@ class Printer {
   }
 }
 
-function forValues({ plus, sharp, ...flags }: Flags): Flags {
+function toValueFlags({ plus, sharp, ...flags }: Flags): Flags {
   return { ...flags, named: plus === true, asSource: sharp === true }
 }

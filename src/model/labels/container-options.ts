@@ -45,7 +45,7 @@ export const optionNames = [
 ] as const
 
 /** Parses the swarm's label `skep.allow`, which lists the options that services may use. */
-export const allowed: LabelParser<readonly string[]> = {
+export const allowedOptions: LabelParser<readonly string[]> = {
   expected: `all, none, or some of ${optionNames.join(', ')}`,
   parse(text) {
     if (text === 'all' || text === 'none') return text === 'all' ? optionNames : []

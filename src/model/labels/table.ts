@@ -71,7 +71,7 @@ export const labelTable = {
   },
   'skep.allow': {
     ...ofSwarm,
-    value: option.allowed,
+    value: option.allowedOptions,
     default: option.optionNames.filter((name) => name !== 'privileged').join(),
     doc: '[Options of `docker run` that services may use](containers.md#what-the-swarm-allows)',
   },

@@ -42,7 +42,7 @@ const userValue =
   /\b(?:command|entrypoint|test|environment|labels)(?:\[.{0,200}\])?: (?=[+-] |.{0,200} -> )|$/
 
 /** Adds the flags to each command in one line of text. */
-export function aimed(line: string, flags: TargetFlags): string {
+export function insertTargetFlags(line: string, flags: TargetFlags): string {
   const remedyEnd = line.search(userValue)
   return line.replace(suggestedProgram, (name, at: number) =>
     at > remedyEnd ? name : commandLine([name, ...flags[name === 'skep' ? name : 'docker']]),

@@ -1,5 +1,5 @@
 import { SwarmError, type ErrorCode, type ErrorRemedy } from '../errors.js'
-import { commandLine, inline, type Argv } from '../text/shell.js'
+import { commandLine, quoteCommand, type Argv } from '../text/shell.js'
 
 // A remedy is the part of an error's message that tells the user what to do, such as "add --replace". Messages name CLI
 // flags and commands, because people read them in terminals, logs and statuses. API clients have neither, so Skep's own
@@ -49,7 +49,7 @@ export function inCliWords(text: string, remedies: readonly ErrorRemedy[] = []):
 }
 
 function cliWords({ option: name, values, command = [] }: ErrorRemedy): string {
-  if (name === undefined) return `run ${inline(command)}`
+  if (name === undefined) return `run ${quoteCommand(command)}`
   const flag = `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
   return commandLine(values?.flatMap((value) => [flag, value]) ?? [flag])
 }

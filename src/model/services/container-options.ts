@@ -4,7 +4,7 @@ import { fieldGroup } from '../field-group.js'
 import { optionNames, type ContainerOptions } from '../labels/container-options.js'
 import { readLabel } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
-import { argv, inline } from '../text/shell.js'
+import { argv, quoteCommand } from '../text/shell.js'
 
 /** Parses the container options in a service's labels. @throws {SwarmError} InvalidArgument for a bad value. */
 export function parseContainerOptions(labels: Readonly<Record<string, string>>): ContainerOptions {
@@ -51,7 +51,7 @@ export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: 
   const label = `skep.${refused[0]}`
   throw new SwarmError(
     'PermissionDenied',
-    `label ${label}=${spec.Labels?.[label]} is not allowed in this swarm: leave it out, or allow it with ${inline(command)}`,
+    `label ${label}=${spec.Labels?.[label]} is not allowed in this swarm: leave it out, or allow it with ${quoteCommand(command)}`,
     { details: { field: `Labels[${label}]` } },
   )
 }

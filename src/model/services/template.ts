@@ -15,7 +15,7 @@ export { TemplateError }
  * The budgets for all templates in one container spec, and for all templated secrets and configs of one task. The first
  * is small, because managers expand host names and mounts for every task.
  */
-const mostSteps = { spec: 20_000, payloads: 100_000 }
+const maxSteps = { spec: 20_000, payloads: 100_000 }
 
 const fieldPath = String.raw`(?:\.\w+)+`
 const plainString = String.raw`(?:"[^"\\\n]*"|\x60[^\x60]*\x60)`
@@ -103,23 +103,25 @@ export function expandContainerSpec(
   readSecret: (id: string) => string = () => '',
 ): ContainerSpec {
   const struct = buildStruct(context, '*template.Context')
-  const steps = new Steps(mostSteps.spec)
-  const expand = expander(struct, steps, functions)
+  const steps = new Steps(maxSteps.spec)
+  const expand = createExpander(struct, steps, functions)
   const expandValue: Expand = (source) => {
     if (!secretAction.test(source)) return expand(source)
     // Any other template action could quote the secret in an error message, which users without access to it can read.
     if (!hasOnlyPlaceholders(source))
       throw new Error('a variable with a secret may have only plain placeholders, such as {{secret "key"}}')
-    return expander(struct, steps, { ...functions, secret: mountedSecret(spec, readSecret) })(source)
+    return createExpander(struct, steps, { ...functions, secret: mountedSecret(spec, readSecret) })(source)
   }
   const { Env, Mounts, Hostname } = spec
   return {
     ...spec,
-    ...(Env && { Env: within('env failed', () => Env.map((entry) => expandEnv(entry, expandValue))) }),
-    ...(Mounts && {
-      Mounts: within('mounts failed', () => Mounts.map((mount) => expandMount(mount, expand))),
+    ...(Env && {
+      Env: withErrorContext('env failed', () => Env.map((entry) => expandEnv(entry, expandValue))),
     }),
-    ...(Hostname && { Hostname: within('hostname failed', () => expand(Hostname)) }),
+    ...(Mounts && {
+      Mounts: withErrorContext('mounts failed', () => Mounts.map((mount) => expandMount(mount, expand))),
+    }),
+    ...(Hostname && { Hostname: withErrorContext('hostname failed', () => expand(Hostname)) }),
   }
 }
 
@@ -127,12 +129,12 @@ export function expandContainerSpec(
  * Returns a function that expands the payloads of one task's secrets and configs whose `Templating` driver is `golang`.
  * It throws a `TemplateError`. Behaviour: moby/swarmkit template/expand.go.
  */
-export function payloadExpander(context: TemplateContext, sources: PayloadSources): Expand {
-  return expander(buildStruct(context, '*template.PayloadContext'), new Steps(mostSteps.payloads), {
+export function createPayloadExpander(context: TemplateContext, sources: PayloadSources): Expand {
+  return createExpander(buildStruct(context, '*template.PayloadContext'), new Steps(maxSteps.payloads), {
     ...functions,
     secret: lookup('secret', sources.secrets),
     config: lookup('config', sources.configs),
-    env: ofName((name) => ownValue(sources.env, name) ?? ''),
+    env: defineNameLookup((name) => ownValue(sources.env, name) ?? ''),
   })
 }
 
@@ -152,20 +154,24 @@ const functions: Readonly<Record<string, TemplateFunction>> = {
 export type Expand = (source: string) => string
 
 /** All calls of the returned function share one budget. */
-function expander(struct: TemplateStruct, steps: Steps, callable: typeof functions): Expand {
+function createExpander(struct: TemplateStruct, steps: Steps, callable: typeof functions): Expand {
   return (source) => expandTemplate('expansion', source, struct, callable, steps)
 }
 
 function expandEnv(entry: string, expand: Expand): string {
   const at = entry.indexOf('=')
   if (at < 0 || !entry.includes('{{')) return entry
-  return within(`env ${JSON.stringify(entry)}`, () => entry.slice(0, at + 1) + expand(entry.slice(at + 1)))
+  return withErrorContext(
+    `env ${JSON.stringify(entry)}`,
+    () => entry.slice(0, at + 1) + expand(entry.slice(at + 1)),
+  )
 }
 
 function expandMount(mount: Mount, expand: Expand): Mount {
   const { Source, Target, VolumeOptions: volume } = mount
   const driver = volume?.DriverConfig
-  const text = (what: string, value: string) => within(what + JSON.stringify(value), () => expand(value))
+  const text = (what: string, value: string) =>
+    withErrorContext(what + JSON.stringify(value), () => expand(value))
   const map = (what: string, values: Readonly<Record<string, string>>) =>
     mapValues(values, (value, key) => text(`${what}: expanding map entry ${JSON.stringify(key)}=`, value))
   return {
@@ -185,7 +191,7 @@ function expandMount(mount: Mount, expand: Expand): Mount {
 }
 
 /** Calls `run`, and prefixes any error with the name of the field that was being expanded. */
-function within<T>(where: string, run: () => T): T {
+function withErrorContext<T>(where: string, run: () => T): T {
   try {
     return run()
   } catch (error) {
@@ -194,14 +200,14 @@ function within<T>(where: string, run: () => T): T {
 }
 
 /** Defines a template function with one string as its argument. */
-function ofName(find: (name: string) => string | undefined): TemplateFunction {
+function defineNameLookup(find: (name: string) => string | undefined): TemplateFunction {
   return { parameters: ['string'], call: ([name]) => find(asText(name)) }
 }
 
 /** Finds a secret by its target, as templated configs do. */
 function mountedSecret({ Secrets = [] }: ContainerSpec, read: (id: string) => string): TemplateFunction {
   const resolvePath = (target = '') => posix.resolve('/run/secrets', target)
-  return ofName((target) => {
+  return defineNameLookup((target) => {
     const secret = Secrets.find(({ File }) => resolvePath(File?.Name) === resolvePath(target))
     if (secret !== undefined) return read(secret.SecretID ?? '')
     throw new Error(`the service has no secret with the target ${target}: add it to the service's secrets`)
@@ -209,7 +215,7 @@ function mountedSecret({ Secrets = [] }: ContainerSpec, read: (id: string) => st
 }
 
 function lookup(what: string, from: Readonly<Record<string, string>>): TemplateFunction {
-  return ofName((key) => {
+  return defineNameLookup((key) => {
     if (Object.hasOwn(from, key)) return from[key]
     throw new Error(`${what} target ${key} not found`)
   })

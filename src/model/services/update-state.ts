@@ -29,18 +29,19 @@ interface Updatable {
   readonly updateStatus?: { readonly state: UpdateState }
 }
 
-const resolveName = ({ updateStatus }: Updatable): UpdateTraits => traits[updateStatus?.state ?? 'completed']
+const getUpdateTraits = ({ updateStatus }: Updatable): UpdateTraits =>
+  traits[updateStatus?.state ?? 'completed']
 
 /** Whether an update or a rollback is replacing the service's tasks. */
-export const isUpdating = (service: Updatable): boolean => resolveName(service).phase === 'running'
+export const isUpdating = (service: Updatable): boolean => getUpdateTraits(service).phase === 'running'
 
-export const isPaused = (service: Updatable): boolean => resolveName(service).phase === 'paused'
+export const isPaused = (service: Updatable): boolean => getUpdateTraits(service).phase === 'paused'
 
 /** Whether an update or a rollback is running or paused. */
-export const isMidUpdate = (service: Updatable): boolean => resolveName(service).phase !== 'completed'
+export const isMidUpdate = (service: Updatable): boolean => getUpdateTraits(service).phase !== 'completed'
 
 /** Whether the service's spec comes from a rollback, which may have completed. */
-export const isRollback = (service: Updatable): boolean => resolveName(service).isRollback
+export const isRollback = (service: Updatable): boolean => getUpdateTraits(service).isRollback
 
 /** Whether a rollback is running or paused. */
 export const isRollingBack = (service: Updatable): boolean => isRollback(service) && isMidUpdate(service)

@@ -22,12 +22,12 @@ export const hashLength = 8
 const longestName = 64
 
 /** Returns the part of a hashed name before the hash, such as `shop_config.`. Truncates `base` to make the name fit. */
-export function hashedStart(base: string): string {
+export function getHashedNamePrefix(base: string): string {
   return `${base.slice(0, longestName - hashLength - 1)}.`
 }
 
 /** Whether the name of a config or secret is `base`, with or without a hash at its end. */
 export function isVersionOf(name: string, base = ''): boolean {
-  const start = hashedStart(base)
+  const start = getHashedNamePrefix(base)
   return name === base || (name.startsWith(start) && name.length === start.length + hashLength)
 }

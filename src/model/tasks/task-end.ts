@@ -7,14 +7,14 @@ import { taskStateName } from './task-state.js'
  * The prefixes of Docker's task errors. They are removed, because they only repeat the task's exit code and its
  * `failure`.
  */
-const dockersWords =
+const dockerErrorPrefix =
   /^(task: non-zero exit \(-?\d+\)(: )?)?(dockerexec: unhealthy container|starting container failed: )?/
 
 /** Describes how a task has ended, as a phrase to put after the name of its service: `exited with code 1 on host-1`. */
 export function describeTaskEnd({ status }: Task, node: Node | undefined): string {
   const { state, err, message, failure, container } = status
   const end = { state: taskStateName(state), error: err || message, failure, exitCode: container?.exitCode }
-  return endWords(end, node && ` on ${getHostname(node)}`)
+  return formatTaskEnd(end, node && ` on ${getHostname(node)}`)
 }
 
 /**
@@ -35,9 +35,9 @@ interface TaskEnd {
 }
 
 /** Like `describeTaskEnd`, for the API's tasks and events. */
-export function endWords({ state, error = '', failure, exitCode = 0 }: TaskEnd, onNode = ''): string {
+export function formatTaskEnd({ state, error = '', failure, exitCode = 0 }: TaskEnd, onNode = ''): string {
   if (state === 'complete') return `exited with code 0${onNode}`
-  const detail = error.replace(dockersWords, '').replace(/^(?=\S)/, ': ')
+  const detail = error.replace(dockerErrorPrefix, '').replace(/^(?=\S)/, ': ')
   if (neverStarted(state, failure)) return `could not start${onNode}${detail}`
   if (failure === 'unhealthy') return `failed its health check${onNode}${detail}`
   const outcome = exitCode > 0 ? `exited with code ${exitCode}` : 'failed'

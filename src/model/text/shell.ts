@@ -58,7 +58,7 @@ export function commandLine(command: Argv): string {
  * Quotes a command for the middle of a sentence: `'skep run backup'`. A command that contains quotes gets curly quotes
  * instead, because a pasted second pair of straight quotes would cancel the first.
  */
-export function inline(command: Argv): string {
+export function quoteCommand(command: Argv): string {
   const line = commandLine(command)
   return line === command.join(' ') ? `'${line}'` : `“${line}”`
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { volumeKey, type VolumeName } from './local-volumes.js'
 import type { ExpectedData, DataMarker } from '../objects.js'
-import { argv, inline } from '../text/shell.js'
+import { argv, quoteCommand } from '../text/shell.js'
 import { formatTime } from '../text/time.js'
 
 /**
@@ -59,12 +59,12 @@ export function describeMismatch(
   const isPath = volume.type === 'bind' || (facts.exists && facts.isPlain !== true)
   if (expected.wasOnShare && isPath && !mayHaveData(facts))
     return `${subject} has no files, but was on a network share: mount the share, or put a file there to start without it`
-  const use = inline(argv('skep volume use', volume.source, hostname))
+  const use = quoteCommand(argv('skep volume use', volume.source, hostname))
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
     return `${subject} is an old copy from ${formatSecond(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
   const fault = findBlockingDifference(facts, expected.marker)
   if (fault === undefined) return undefined
-  const forget = inline(argv('skep volume forget', volume.source, { '--node': hostname }))
+  const forget = quoteCommand(argv('skep volume forget', volume.source, { '--node': hostname }))
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
@@ -112,7 +112,7 @@ export function describeDifference(facts: DataFacts, marker: DataMarker | undefi
 
 /** Explains that a container outside the swarm writes to a task's data, with the remedy. */
 export function formatWriter(volume: VolumeName, hostname: string, container: string): string {
-  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with ${inline(argv('docker stop', container))}, and remove it so that no reboot starts it again`
+  return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with ${quoteCommand(argv('docker stop', container))}, and remove it so that no reboot starts it again`
 }
 
 /** Formats Unix ms without the fraction of the second. */

@@ -35,7 +35,7 @@ export function isData(
   const kind = declaredKind(spec, mount.target)
   if (kind !== undefined) return kind === 'data'
   if (spec.Labels?.['skep.backup'] !== undefined) return true
-  return mount.type !== 'bind' && !isOfAnyReplica(spec, mount.target)
+  return mount.type !== 'bind' && !isInterchangeableVolume(spec, mount.target)
 }
 
 /**
@@ -43,7 +43,7 @@ export function isData(
  * any replica takes any copy, so such a volume probably holds logs or a cache. This never applies to services of `skep
  * deploy`, which always sets `skep.volume-copies`.
  */
-function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
+function isInterchangeableVolume(spec: ServiceSpec, target: string): boolean {
   const { Mode, TaskTemplate, Labels } = spec
   return (
     (Mode?.Replicated?.Replicas ?? 1) > 1 &&

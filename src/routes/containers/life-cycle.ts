@@ -4,7 +4,7 @@ import { wrongState } from '../../model/errors.js'
 import { taskName } from '../../model/objects.js'
 import { isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import type { Backend, NodeTask } from '../backend.js'
@@ -107,7 +107,7 @@ function refuseEndedTask(ended: NodeTask, tasks: readonly NodeTask[], reference:
   const reason = successor
     ? `was replaced by ${taskName(successor)}, and both would write to the same data`
     : 'belongs to a task that has ended, so Skep would stop it again'
-  const restart = inline(argv('skep restart', ended.task.serviceAnnotations.name))
+  const restart = quoteCommand(argv('skep restart', ended.task.serviceAnnotations.name))
   throw wrongState(`container ${reference} ${reason}: to restart the service, run ${restart}`)
 }
 

@@ -17,7 +17,7 @@ import {
   type Task,
   type VolumeMove,
 } from '../../model/objects.js'
-import { argv, inline } from '../../model/text/shell.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { listCopies, isMissing } from '../../manager/data/copies.js'
@@ -136,7 +136,7 @@ async function readMarker(inspect: InspectData, node: Node, volume: VolumeName):
   if (facts.exists) return toMarker(facts)
   throw new SwarmError(
     'NotFound',
-    `there is no ${subject}: put the data there first, or run ${inline(argv('skep volume forget', volume.source))} to start without it`,
+    `there is no ${subject}: put the data there first, or run ${quoteCommand(argv('skep volume forget', volume.source))} to start without it`,
   )
 }
 

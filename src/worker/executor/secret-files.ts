@@ -4,7 +4,7 @@ import { taskName } from '../../model/objects.js'
 import { listShippedTargets } from '../../model/stacks/shipped-files.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
 import {
-  payloadExpander,
+  createPayloadExpander,
   taskTemplateContext,
   type Expand,
   type PayloadSources,
@@ -39,7 +39,7 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
   let expand: Expand | undefined
   const render = (payload: NonNullable<Payload>): Buffer => {
     if (payload.templating !== 'golang') return payload.data
-    expand ??= payloadExpander(
+    expand ??= createPayloadExpander(
       taskTemplateContext(task, dependencies.node),
       payloadSources(spec, dependencies),
     )

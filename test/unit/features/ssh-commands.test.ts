@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { CommandUnknownOpts } from 'commander'
 import { fullName } from '../../../src/cli/help.js'
 import { loadProgram } from '../../../src/cli/program.js'
-import { aimed } from '../../../src/model/problems/aimed-commands.js'
+import { insertTargetFlags } from '../../../src/model/problems/aimed-commands.js'
 import { commandsIn } from '../../lib/clients/page-commands.js'
 import { features } from '../../lib/features.js'
 import { sshCommands } from '../../e2e/docs/ssh-commands.js'
@@ -37,7 +37,7 @@ test("the tutorial's test runs each command over SSH", async () => {
 test("a remedy leads each of these commands to the reader's swarm", async () => {
   const flags = { docker: [], skep: ['--context', 'staging'] }
   const names = (await loadProgram(features)).commands.map(fullName)
-  const unaimed = names.filter((name) => aimed(`run '${name}'`, flags) === `run '${name}'`)
+  const unaimed = names.filter((name) => insertTargetFlags(`run '${name}'`, flags) === `run '${name}'`)
   // The command that adds a user is for an administrator, who has another context.
   assert.deepEqual(unaimed.toSorted(), [...localCommands, 'skep user'].toSorted())
 })

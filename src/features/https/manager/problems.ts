@@ -20,7 +20,7 @@ import {
   systemImages,
   versionInTag,
 } from '../../../model/images/system-images.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import {
   challengePath,
   isSamePrefix,
@@ -212,7 +212,7 @@ function suggestRemedies(
   host: string,
   service: string,
 ): readonly Remedy[] {
-  const useSecret = inline(argv('docker service update --label-add skep.http.tls=secret:NAME', service))
+  const useSecret = quoteCommand(argv('docker service update --label-add skep.http.tls=secret:NAME', service))
   const byCause = {
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: argv('skep http on') }],
     port: suggestPortRemedies('the label skep.http'),
@@ -298,7 +298,7 @@ export function findProxyWarnings(
       // A user's own Traefik may have the setting in a file.
       if (name !== proxyName || !knowsAliasFlag(version) || spec.ContainerSpec?.Args?.some(isAliasFlag))
         continue
-      const repair = inline(argv('skep http on', { '--image': followedImage(traefik, image) }))
+      const repair = quoteCommand(argv('skep http on', { '--image': followedImage(traefik, image) }))
       return [
         { text: `${name} passes on forged headers such as X.Forwarded.For: run ${repair}`, services: [name] },
       ]

@@ -5,7 +5,7 @@ import { describeWaiting } from '../../../model/stacks/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
 import { getHostname, type Service, type Task } from '../../../model/objects.js'
 import { listDataTargets } from '../../../model/volumes/service-data.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -42,7 +42,7 @@ export function operateService(
     if (action === 'restart' && mustComplete(tx, service)) {
       const { Name } = service.spec
       throw wrongState(
-        `service ${Name} is meant to end, so it cannot restart: to run it again, use ${inline(argv('skep run', Name))}`,
+        `service ${Name} is meant to end, so it cannot restart: to run it again, use ${quoteCommand(argv('skep run', Name))}`,
       )
     }
     actions[action](tx, [service], stopSeconds)
@@ -112,7 +112,7 @@ function checkAnonymousVolumesReachable(view: View, service: Service): void {
   if (paths.length === 0 || node === undefined) return
   if (node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active') return
   throw wrongState(
-    `${spec.Name} has its files in ${paths.join(', ')} on ${getHostname(node)}, which takes no tasks. Start it when that node is ready and active. To start without the files, run ${inline(argv('docker service update --force', spec.Name))}`,
+    `${spec.Name} has its files in ${paths.join(', ')} on ${getHostname(node)}, which takes no tasks. Start it when that node is ready and active. To start without the files, run ${quoteCommand(argv('docker service update --force', spec.Name))}`,
   )
 }
 

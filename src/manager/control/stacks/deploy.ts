@@ -9,7 +9,7 @@ import { isNamedAfter } from '../../../model/access/access.js'
 import { outdatedError, wrongState } from '../../../model/errors.js'
 import type { Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { siteSecrets } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
@@ -232,7 +232,7 @@ function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): 
     if (deployed.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
     // The options may hold a password, so the text does not show them.
     throw wrongState(
-      `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run ${inline(argv('skep volume rm', name))}`,
+      `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run ${quoteCommand(argv('skep volume rm', name))}`,
     )
   }
 }

@@ -9,7 +9,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { Config, Secret } from '../../../model/objects.js'
 import { siteSecrets } from '../../../model/services/sites.js'
 import type { ConfigSpec, SecretSpec, WithName } from '../../../model/spec/index.js'
-import { hashedStart, hashLength, isVersionOf, getStackName } from '../../../model/stacks/stack.js'
+import { getHashedNamePrefix, hashLength, isVersionOf, getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
@@ -126,5 +126,5 @@ function hashedName(tx: Tx, stack: string, { Name: base, Data, Templating }: Wit
     .update(JSON.stringify([stack, Data, Templating]))
     .digest('hex')
     .slice(0, hashLength)
-  return hashedStart(base) + hash
+  return getHashedNamePrefix(base) + hash
 }

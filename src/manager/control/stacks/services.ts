@@ -9,7 +9,7 @@ import { usesLocalImage } from '../../../model/images/local-images.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask } from '../../../model/tasks/task-predicates.js'
@@ -113,7 +113,7 @@ export function applyServices(
 function keepStopped(tx: Tx, service: Service): Partial<StackChange> {
   if (isPaused(service) || isRollback(service)) tx.update('services', service.id, { updateStatus: undefined })
   if (!service.isStopped) stopService(tx, service)
-  return { note: `stays stopped until ${inline(argv('skep start', service.spec.Name))}` }
+  return { note: `stays stopped until ${quoteCommand(argv('skep start', service.spec.Name))}` }
 }
 
 /** Runs `action` and adds the service's name to its errors, because Docker's error texts omit it. */
@@ -138,7 +138,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   validateServiceSpec(spec)
   if (existing !== undefined && getServiceMode(spec) !== getServiceMode(existing.spec)) {
     throw badRequest(
-      `its mode cannot change from ${getServiceMode(existing.spec)} to ${getServiceMode(spec)}: run ${inline(argv('skep down', spec.Name))}, and deploy again`,
+      `its mode cannot change from ${getServiceMode(existing.spec)} to ${getServiceMode(spec)}: run ${quoteCommand(argv('skep down', spec.Name))}, and deploy again`,
     )
   }
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)

@@ -8,7 +8,7 @@ import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node } from '../../../model/objects.js'
 import type { Constraint } from '../../../model/placement/parse-constraint.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
-import { inline } from '../../../model/text/shell.js'
+import { quoteCommand } from '../../../model/text/shell.js'
 import { allowSimulatedCommand, isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
 import type { NodeInfo } from '../node-info.js'
 import type { RequiredPlugin, Requirements } from '../requirements.js'
@@ -82,7 +82,9 @@ export const simulated: Filter = {
   passes: (state) => !state.neighbours.hasRealNodes || !isSimulatedNode(state.node),
   key: () => true,
   summary: (nodes) => `the engine is simulated on ${nodes}`,
-  explain: () => [`is simulated, but other nodes are real: to use it, run ${inline(allowSimulatedCommand)}`],
+  explain: () => [
+    `is simulated, but other nodes are real: to use it, run ${quoteCommand(allowSimulatedCommand)}`,
+  ],
 }
 
 /**

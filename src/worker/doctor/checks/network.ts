@@ -1,7 +1,7 @@
 // The checks of `skep doctor` for this node's networking. Each `check` names a field of `Facts`, and judges its value.
 // A verdict that is wrapped in `affecting` is also reported to the managers, because it affects services.
 import { portKeptMinutes } from '../../../model/networks/host-ports.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
 import { fail, affecting, ok, warn, type Verdict } from '../finding.js'
@@ -72,7 +72,7 @@ export const networkChecks = [
       const measured = `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`
       if (network === gatewayNetworkName)
         return affecting({}, warn(measured, 'Give it a free subnet, as docs/reference/networks.md describes'))
-      const create = inline(argv('docker network create --driver overlay --subnet SUBNET', network))
+      const create = quoteCommand(argv('docker network create --driver overlay --subnet SUBNET', network))
       return affecting({ network }, warn(measured, `Create the network again with a free subnet: ${create}`))
     })
   }),

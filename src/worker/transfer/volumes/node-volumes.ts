@@ -11,7 +11,7 @@ import { inTime, withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { isBelow, isPlainVolume } from '../../../model/volumes/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
-import { argv, inline } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { formatBytes } from '../../../model/text/units.js'
 import { setAsideName } from '../../../model/volumes/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
@@ -261,7 +261,7 @@ export class NodeVolumes {
     const volume = await (name.startsWith('/') ? this.#volumes.findDirectory(name) : this.#findPlain(name))
     if (volume === undefined)
       throw wrongState(
-        `no such volume: ${name}. If you removed it, run ${inline(argv('skep volume forget', name))}`,
+        `no such volume: ${name}. If you removed it, run ${quoteCommand(argv('skep volume forget', name))}`,
       )
     return volume
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { changeTexts } from '../../../../src/cli/change-text.js'
-import { aimed } from '../../../../src/model/problems/aimed-commands.js'
+import { insertTargetFlags } from '../../../../src/model/problems/aimed-commands.js'
 
 const flags = { docker: ['--context', 'prod'], skep: ['--context', 'prod'] }
 
@@ -17,8 +17,8 @@ test('each suggested command for the swarm gets the flags once', () => {
     '  docker@ node rm $(docker@ node ls -q)',
   ]) {
     const expected = marked.replaceAll('@', ' --context prod')
-    assert.equal(aimed(marked.replaceAll('@', ''), flags), expected)
-    assert.equal(aimed(expected, flags), expected)
+    assert.equal(insertTargetFlags(marked.replaceAll('@', ''), flags), expected)
+    assert.equal(insertTargetFlags(expected, flags), expected)
   }
 })
 
@@ -32,7 +32,7 @@ test("commands for one host, prose and users' values stay", () => {
     "An administrator can allow it with 'skep user grant shop port=80'",
     'Swarm: skep (ssh://a)',
   ])
-    assert.equal(aimed(line, flags), line)
+    assert.equal(insertTargetFlags(line, flags), line)
 })
 
 test("a service's own command stays as it is in a plan", () => {
@@ -42,5 +42,6 @@ test("a service's own command stays as it is in a plan", () => {
     before,
     after: 'true; skep status',
   }))
-  for (const line of changeTexts(changes)) assert.equal(aimed(`    ${line}`, flags), `    ${line}`)
+  for (const line of changeTexts(changes))
+    assert.equal(insertTargetFlags(`    ${line}`, flags), `    ${line}`)
 })

@@ -6,7 +6,7 @@ import {
   dummyTemplateContext,
   expandContainerSpec,
   hasOnlyPlaceholders,
-  payloadExpander,
+  createPayloadExpander,
   type TemplateContext,
 } from '../../../../src/model/services/template.js'
 
@@ -16,7 +16,7 @@ const context: TemplateContext = {
   task: { id: 'task1', name: 'web.3.task1', slot: '3' },
 }
 const reach = { secrets: { key: 's3cret' }, configs: { 'app.conf': 'a=1' }, env: { HOME: '/root' } }
-const expand = (source: string) => payloadExpander(context, reach)(source)
+const expand = (source: string) => createPayloadExpander(context, reach)(source)
 
 /** Go's output for each template, recorded by go-templates/record.go. */
 const recorded = JSON.parse(readFileSync('test/unit/model/go-templates/recorded.json', 'utf8')) as Readonly<
@@ -84,7 +84,7 @@ const expensive: Readonly<Record<string, string>> = {
 for (const [name, source] of Object.entries(expensive)) {
   test(`the budget ends a template with ${name} soon`, () => {
     const labels = Object.fromEntries(Array.from({ length: 2000 }, (_, at) => [`label${at}`, 'value']))
-    const run = payloadExpander({ ...context, service: { ...context.service, labels } }, reach)
+    const run = createPayloadExpander({ ...context, service: { ...context.service, labels } }, reach)
     const before = process.cpuUsage()
     assert.throws(() => run(source), { constructor: TemplateError, message: /steps$|digits$/ })
     const { user } = process.cpuUsage(before)
@@ -97,7 +97,7 @@ test('all templates of a spec share one budget, and so do the files of a task', 
   const Mounts = [{ Source: some, Target: some }]
   expandContainerSpec({ Mounts }, context)
   assert.throws(() => expandContainerSpec({ Mounts, Env: [`A=${some}`], Hostname: some }, context), /steps$/)
-  const run = payloadExpander(context, reach)
+  const run = createPayloadExpander(context, reach)
   assert.throws(() => Array.from({ length: 20 }, () => run(some)), /steps$/)
 })
 

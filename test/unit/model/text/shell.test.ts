@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Command } from 'commander'
 import { foreignLineBreak, printable } from '../../../../src/model/text/printable.js'
-import { argv, commandLine, inline } from '../../../../src/model/text/shell.js'
+import { argv, commandLine, quoteCommand } from '../../../../src/model/text/shell.js'
 import { hostileNames, paste } from '../../../lib/clients/paste.js'
 
 const commands = hostileNames.map((name) => argv('skep volume use', name, { '--from': name }))
@@ -39,7 +39,7 @@ test('a name that starts with a dash is no option', () => {
 })
 
 test('the marks around a command in a sentence never undo its quotes', () => {
-  assert.equal(inline(argv('skep run', 'backup')), "'skep run backup'")
-  assert.equal(inline(argv('skep run', 'a; reboot')), "“skep run 'a; reboot'”")
-  assert.match(inline(argv('skep run', 'a” and “reboot')), /^“[^“”]+”$/)
+  assert.equal(quoteCommand(argv('skep run', 'backup')), "'skep run backup'")
+  assert.equal(quoteCommand(argv('skep run', 'a; reboot')), "“skep run 'a; reboot'”")
+  assert.match(quoteCommand(argv('skep run', 'a” and “reboot')), /^“[^“”]+”$/)
 })
