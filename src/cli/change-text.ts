@@ -8,7 +8,7 @@ import { shippedFilesLabel } from '../model/stacks/shipped-files.js'
 import { stackImageLabel } from '../model/stacks/stack.js'
 import type { History, SpecChange } from '../routes/schema/types.js'
 import { formatTable } from './table.js'
-import { changeValues, isEmptyChange } from '../routes/services/change-values.js'
+import { formatChangeValues, isEmptyChange } from '../routes/services/change-values.js'
 import { formatAge } from './times.js'
 import { nameField } from '../model/stacks/compose-keys.js'
 
@@ -84,7 +84,7 @@ function fileChangeTexts(
 /** Formats the change of one field, such as `image: nginx:1.27 -> nginx:1.28`. */
 function changeText(change: SpecChange): string {
   const field = nameField(change.path)
-  const values = changeValues(change)
+  const values = formatChangeValues(change)
   const [before, after] = field === 'image' ? values : values.map(shorten)
   if (before === undefined) return `${field}: + ${after}`
   if (after === undefined) return `${field}: - ${before}`

@@ -22,7 +22,7 @@ import type { View } from '../store/store.js'
 import { EngineApi } from '../worker/engine/api.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
-import { locate } from './task-container.js'
+import { findTaskContainer } from './task-container.js'
 
 /** A task of this node or of the store, with its newest known status. */
 export interface KnownTask {
@@ -171,7 +171,7 @@ export class ContainerNames {
     if (view === undefined || hasLocalOwner) return chooseOwners(local)
     const stored = findInStore(view, name)
     if (stored.length === 0) return chooseOwners(local)
-    return locate(view, name) === undefined ? chooseOwners(stored) : []
+    return findTaskContainer(view, name) === undefined ? chooseOwners(stored) : []
   }
 
   /**

@@ -121,7 +121,7 @@ async function inspectDistribution(
 const buildKit = '2'
 
 /** Passes `docker build` to the engine. If `--network` names a swarm network, the build gets an address in it. */
-export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
+export function registerBuildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
   intercept(app, relayedRoutes.build, async (request, reply) => {
     const { pathname, searchParams } = new URL(request.url, 'http://engine')
     const ended = waitForResponseEnd(reply)

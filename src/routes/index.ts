@@ -6,7 +6,7 @@ import { badRequest } from '../model/errors.js'
 import type { RouteContext } from './context.js'
 import { registerDiskUsageRoute } from './disk-usage.js'
 import { registerDoctorRoutes } from './doctor.js'
-import { buildRoute, registerEngineRoutes } from './engine.js'
+import { registerBuildRoute, registerEngineRoutes } from './engine.js'
 import { registerContainerRoutes } from './containers/index.js'
 import { registerEventRoutes } from './events/index.js'
 import { readBody, maxValuesWithPorts } from './http/body.js'
@@ -17,10 +17,10 @@ import { registerNodeRoutes } from './nodes.js'
 import { registerLocalVolumeRoutes } from './local-volumes/index.js'
 import { registerPathRoutes } from './path.js'
 import { registerPlacementRoutes } from './placement.js'
-import { pruneRoutes } from './prune.js'
+import { registerPruneRoutes } from './prune.js'
 import { registerRecoveryRoutes } from './recovery.js'
 import { registerSecretRoutes } from './secrets.js'
-import { runRoute } from './services/cron.js'
+import { registerCronRunRoute } from './services/cron.js'
 import { registerHistoryRoutes } from './services/history.js'
 import { registerServiceRoutes } from './services/index.js'
 import { registerStackRoutes } from './stacks.js'
@@ -28,10 +28,10 @@ import { registerStatusRoutes } from './status.js'
 import { registerSwarmRoutes } from './swarm.js'
 import { registerSystemRoutes } from './system.js'
 import { registerTaskRoutes } from './tasks.js'
-import { pruneNodesRoute } from './prune-nodes.js'
+import { registerPruneNodesRoute } from './prune-nodes.js'
 import { registerUserRoutes } from './users.js'
 import { registerVolumeRoutes } from './volumes.js'
-import { watchRoute } from './watch/index.js'
+import { registerWatchRoute } from './watch/index.js'
 import { archiveType, bytesType } from './schema/operation.js'
 import { serve } from './serve.js'
 import { registerProgressRoutes } from './progress/index.js'
@@ -98,7 +98,7 @@ export function registerDockerRoutes(app: FastifyInstance, context: RouteContext
   registerNodeRoutes(app)
   registerServiceRoutes(app, context)
   registerHistoryRoutes(app)
-  runRoute(app)
+  registerCronRunRoute(app)
   registerTaskRoutes(app, context)
   registerSecretRoutes(app)
   registerNetworkRoutes(app, context)
@@ -111,15 +111,15 @@ export function registerDockerRoutes(app: FastifyInstance, context: RouteContext
   registerStatusRoutes(app, context)
   registerUserRoutes(app, context)
   registerKeyRoutes(app, context)
-  watchRoute(app, context)
+  registerWatchRoute(app, context)
   registerDoctorRoutes(app, context)
-  pruneNodesRoute(app, context)
+  registerPruneNodesRoute(app, context)
   registerPathRoutes(app, context)
   for (const routes of context.featureRoutes) routes(app, context)
   registerEventRoutes(app, context)
   registerContainerRoutes(app, context)
-  buildRoute(app, context)
-  pruneRoutes(app, context)
+  registerBuildRoute(app, context)
+  registerPruneRoutes(app, context)
   registerDiskUsageRoute(app, context)
   registerEngineRoutes(app, context)
 }

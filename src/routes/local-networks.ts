@@ -12,7 +12,7 @@ import type { LocalNetwork } from './find-network.js'
  * unavailable, so that callers can still show the cluster's networks. Networks with Skep's driver come last.
  * @param query a query string, including its leading `?`.
  */
-export async function localNetworks(
+export async function listLocalNetworks(
   env: Env,
   engine: HostEngine,
   query = '',
@@ -31,7 +31,7 @@ export async function localNetworks(
 }
 
 /** Inspects an engine network, or returns undefined if the engine is down. @throws {DaemonError} */
-export async function localNetwork(
+export async function inspectLocalNetwork(
   engine: HostEngine,
   id: string,
   verbose: boolean,

@@ -20,7 +20,10 @@ interface Target {
 }
 
 /** The route behind `skep prune`. */
-export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon } }: RouteContext): void {
+export function registerPruneNodesRoute(
+  app: FastifyInstance,
+  { backend: { swarm, daemon } }: RouteContext,
+): void {
   serveWithPlan(app, ...pruneOperations, async ({ definition, query }, reply) => {
     const dryRun = definition.isReadOnly === true
     const { node = '' } = query

@@ -21,7 +21,7 @@ const newSpaces = ['max-used-space', 'min-free-space']
  * Translates prune requests whose meaning differs between the client's and the engine's API version. Passing them
  * through unchanged could delete too much.
  */
-export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
+export function registerPruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   /** Says whether the client's API version, and the one in which skepd calls the engine, are older than `since`. */
   const compareVersions = ({ apiVersion }: FastifyRequest, since: string) => {
     const engineVersion = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)

@@ -28,7 +28,7 @@ interface DataKind<T extends Secret | Config> {
 
 /** Behaviour: moby daemon/server/router/swarm, daemon/cluster/secrets.go and configs.go. */
 export function registerSecretRoutes(app: FastifyInstance): void {
-  dataRoutes(app, {
+  registerDataRoutes(app, {
     kind: 'secret',
     operations: secretOperations,
     filters: ['id', 'name', 'names', 'label'],
@@ -36,7 +36,7 @@ export function registerSecretRoutes(app: FastifyInstance): void {
     find: findSecret,
     encode: encodeSecret,
   })
-  dataRoutes(app, {
+  registerDataRoutes(app, {
     kind: 'config',
     operations: configOperations,
     filters: ['id', 'name', 'label'],
@@ -46,7 +46,7 @@ export function registerSecretRoutes(app: FastifyInstance): void {
   })
 }
 
-function dataRoutes<T extends Secret | Config>(app: FastifyInstance, data: DataKind<T>): void {
+function registerDataRoutes<T extends Secret | Config>(app: FastifyInstance, data: DataKind<T>): void {
   const { kind, operations, list, find, encode } = data
   const noun = kind === 'secret' ? 'Secret' : 'Config'
 

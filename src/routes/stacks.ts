@@ -25,7 +25,7 @@ import type { RouteContext } from './context.js'
 import { toVerdict } from './convert/deployment.js'
 import { stringifyExact } from './convert/json.js'
 import { invalidInput } from './decode/strict.js'
-import { localNetworks } from './local-networks.js'
+import { listLocalNetworks } from './local-networks.js'
 import { createInspector } from './local-volumes/list.js'
 import { sendJson, sendList } from './http/response.js'
 import { isNetworkPlugin, listTakenNames } from './networks/create.js'
@@ -68,7 +68,7 @@ interface WantedStack {
   readonly model?: string | undefined
 }
 /** Builds the wanted stack from a request: from a Compose model, from specs, or from an earlier deployment. */
-type Drafter = (view: View) => WantedStack | Promise<WantedStack>
+type StackBuilder = (view: View) => WantedStack | Promise<WantedStack>
 
 /**
  * Skep's own routes that deploy a stack as a whole, and show its history. A stack comes as a Compose model, as
@@ -166,11 +166,11 @@ async function sendHistory(
   return sendList(reply, [...history.entries()].reverse(), encode, [head, ']}\n'])
 }
 
-async function plan(context: RouteContext, request: StackRequest, makeDraft: Drafter) {
+async function plan(context: RouteContext, request: StackRequest, buildWantedStack: StackBuilder) {
   const { access } = request
   const manager = await access.manager()
   const { control, view, wholeView } = manager
-  const draft = await makeDraft(view)
+  const draft = await buildWantedStack(view)
   const { stack, warnings = [] } = draft
   const args = await buildDeployArguments(context, request, manager, draft)
   const { basis, changes, effects = [] } = await control.deployStack({ ...args, dryRun: true })
@@ -194,14 +194,14 @@ async function plan(context: RouteContext, request: StackRequest, makeDraft: Dra
   }
 }
 
-async function deploy(context: RouteContext, request: DeployRequest, makeDraft: Drafter) {
+async function deploy(context: RouteContext, request: DeployRequest, buildWantedStack: StackBuilder) {
   const { access, query, headers } = request
   const { basis, author = '' } = query
   const { name } = access.caller
   // A caller with a certificate cannot claim to be someone else.
   const authorName = isHostCaller(name) && author !== '' ? author : name
   const { result, earlier } = await writeOnce(request, async (manager) => {
-    const draft = await makeDraft(manager.view)
+    const draft = await buildWantedStack(manager.view)
     const args = await buildDeployArguments(context, request, manager, draft)
     await checkData(context.env, access, manager.view, draft.stack)
     const stored = await manager.control.deployStack({
@@ -246,7 +246,7 @@ function readSentStack({
 async function runWithModel<R extends RequestOf<typeof operations.plan | typeof operations.deploy>, T>(
   context: RouteContext,
   request: R,
-  use: (context: RouteContext, request: R, makeDraft: Drafter) => Promise<T>,
+  use: (context: RouteContext, request: R, buildWantedStack: StackBuilder) => Promise<T>,
 ): Promise<T> {
   let explain = (error: unknown) => error
   try {
@@ -474,7 +474,7 @@ async function checkNewNetworks(
 ): Promise<readonly string[]> {
   const fresh = networks.filter(({ Name = '' }) => view.networks.by('name', Name.toLowerCase()).length === 0)
   if (fresh.length === 0) return []
-  const taken = listTakenNames(await localNetworks(env, engine), view).engine
+  const taken = listTakenNames(await listLocalNetworks(env, engine), view).engine
   const plugins = []
   for (const { Name: name = '', Driver: driver = '' } of fresh) {
     if (taken.includes(name)) {

@@ -5,7 +5,7 @@ import { parseBooleanFilter, Filters } from '../model/filters.js'
 import { composeServiceLabel, showServiceLabel } from '../model/stacks/container-names.js'
 import { splitPair } from '../model/text/key-value.js'
 import { parseQuery } from './http/query.js'
-import { localNetworks } from './local-networks.js'
+import { listLocalNetworks } from './local-networks.js'
 
 interface Labelled {
   readonly Labels?: Readonly<Record<string, string>> | null
@@ -22,7 +22,7 @@ export interface ContainerQuery {
  * tasks, has its own names and IDs for swarm networks, and lacks Compose's service label on tasks.
  * @param url the URL of `GET /containers/json`, without the version prefix.
  */
-export async function containerQuery(
+export async function buildContainerQuery(
   env: Env,
   engine: HostEngine,
   url: string,
@@ -91,7 +91,7 @@ export async function toEngineFilters(
   const selection = filters.get('network')
   if (selection.length === 0) return adapted
   const engineIds: string[] = []
-  for (const { network, engineId } of await localNetworks(env, engine)) {
+  for (const { network, engineId } of await listLocalNetworks(env, engine)) {
     const isSelected = selection.some((value) => value === network.Name || network.Id.startsWith(value))
     if (isSelected && network.Id !== engineId) engineIds.push(engineId)
   }

@@ -5,7 +5,7 @@ import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
 import { sendJson, sendNothing } from './http/response.js'
-import { parseLenientBoolean, parseObjectVersion, rotateFlag } from './http/query.js'
+import { parseLenientBoolean, parseObjectVersion, parseRotateFlag } from './http/query.js'
 import { swarmOperations as operations } from './schema/swarm.js'
 import { serve } from './serve.js'
 
@@ -39,9 +39,9 @@ export function registerSwarmRoutes(
   serve(app, operations.update, async ({ access, query, body }, reply) => {
     const version = parseObjectVersion(query, 'swarm')
     const rotations = {
-      rotateWorkerToken: rotateFlag(query, 'rotateWorkerToken'),
-      rotateManagerToken: rotateFlag(query, 'rotateManagerToken'),
-      rotateManagerUnlockKey: rotateFlag(query, 'rotateManagerUnlockKey'),
+      rotateWorkerToken: parseRotateFlag(query, 'rotateWorkerToken'),
+      rotateManagerToken: parseRotateFlag(query, 'rotateManagerToken'),
+      rotateManagerUnlockKey: parseRotateFlag(query, 'rotateManagerUnlockKey'),
     }
     const { control } = await access.manager()
     await control.updateSwarm({ version, spec: body, ...rotations })

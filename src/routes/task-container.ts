@@ -13,14 +13,14 @@ export interface TaskContainer {
  * The shortest ID prefix that is looked up across the cluster. It is the length that `docker ps` shows. A shorter
  * prefix could also match a local standalone container.
  */
-const leastDigits = 12
+const minIdPrefixLength = 12
 
 /** Finds a task's container by its name, or by an ID prefix of at least 12 digits. */
-export function locate(view: View, reference: string): TaskContainer | undefined {
+export function findTaskContainer(view: View, reference: string): TaskContainer | undefined {
   const name = reference.replace(/^\//, '')
   const byName = view.tasks.get(name.slice(name.lastIndexOf('.') + 1))
   if (byName !== undefined && taskName(byName) === name) return getTaskContainer(byName)
-  if (name.length < leastDigits || !/^[0-9a-f]+$/.test(name)) return undefined
+  if (name.length < minIdPrefixLength || !/^[0-9a-f]+$/.test(name)) return undefined
   const matches = view.tasks
     .unsorted()
     .filter(({ status }) => status.container?.containerId.startsWith(name) === true)

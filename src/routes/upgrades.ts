@@ -55,7 +55,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
     prepare(context, request, socket, head)
       // If a check fails, the ordinary route checks again, and sends the error response.
       .catch(() => undefined)
-      .then((start) => (start === undefined ? readAgain(server, request, socket, head) : start()))
+      .then((start) => (start === undefined ? serveWithoutUpgrade(server, request, socket, head) : start()))
       .catch((error: unknown) => {
         onError(error)
         socket.destroy()
@@ -93,7 +93,7 @@ async function prepare(
 }
 
 /** Feeds the request back into the server without its upgrade headers. */
-async function readAgain(
+async function serveWithoutUpgrade(
   server: Server,
   request: IncomingMessage,
   socket: Duplex,

@@ -44,8 +44,8 @@ export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteCon
     proxyUnless(({ volumes }) => volumes.size > 0),
   )
   serve(app, operations.inspect, inspect, proxyUnless<FastifyRequest & VolumeRequest>(namesClusterVolume))
-  createRoute(app, backend)
-  updateRoute(app, backend)
+  registerCreateRoute(app, backend)
+  registerUpdateRoute(app, backend)
   serve(
     app,
     operations.remove,
@@ -119,7 +119,7 @@ export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteCon
   }
 }
 
-function createRoute(app: FastifyInstance, { engine }: Backend): void {
+function registerCreateRoute(app: FastifyInstance, { engine }: Backend): void {
   serve(app, operations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
     if (body.ClusterVolumeSpec === undefined || isOlderThan(apiVersion, since)) {
       const forwarded: unknown = JSON.parse(rawBody?.toString() || '{}')
@@ -133,7 +133,7 @@ function createRoute(app: FastifyInstance, { engine }: Backend): void {
   })
 }
 
-function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
+function registerUpdateRoute(app: FastifyInstance, { swarm }: Backend): void {
   serve(app, operations.update, async ({ access, params, query, body }, reply) => {
     if (!swarm.status().controlAvailable) {
       throw new SwarmError(

@@ -1,5 +1,5 @@
 import { listEffectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/stacks/effects.js'
-import { changeValues } from '../../../src/routes/services/change-values.js'
+import { formatChangeValues } from '../../../src/routes/services/change-values.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { listWrittenChanges } from '../model/changes.js'
 import { nameInStack } from '../model/format.js'
@@ -29,7 +29,7 @@ export function Changes({ changes, most = Infinity }: ChangesProps) {
 
 /** Shows the old value struck out, and then the new one. Both look alike for a variable, whose values are hidden. */
 function Values(change: SpecChange) {
-  const [old, now] = changeValues(change)
+  const [old, now] = formatChangeValues(change)
   if (old === now) return <>changed</>
   return (
     <>

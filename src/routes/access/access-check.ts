@@ -40,7 +40,7 @@ const unrecorded = /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers
  * Requests that get no audit record if they succeed, because they are part of a build, which has its own record. They
  * send the client's files and store the image.
  */
-const besideBuild = ['POST /session', 'POST /skep/v1/images/store']
+const buildSubrequests = ['POST /session', 'POST /skep/v1/images/store']
 /** buildx connects several times for one build. Within this time, a caller's connections share a record. */
 const sameBuildMs = 60_000
 
@@ -114,7 +114,7 @@ export class AccessCheck {
   }
 
   #continuesBuild(caller: ApiCaller, action: string): boolean {
-    if (action !== 'POST /grpc') return besideBuild.includes(action)
+    if (action !== 'POST /grpc') return buildSubrequests.includes(action)
     const last = this.#lastBuild
     const atMs = this.#env.monotonicMs()
     const isSameCaller = last?.caller.name === caller.name && last.caller.from === caller.from

@@ -5,7 +5,7 @@ import { stackLabel } from '../../model/stacks/stack.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import { splitVersion } from '../http/versions.js'
-import { locate } from '../task-container.js'
+import { findTaskContainer } from '../task-container.js'
 import { isOperation } from '../schema/operation.js'
 
 const kind = '(container|image|volume|network|plugin)s'
@@ -51,7 +51,7 @@ export function describeRequest(
     return { action: [summary, ...Object.values(route.params ?? {})].join(': ') }
   }
   const [, container = ''] = /^\/containers\/([^/]+)/.exec(path) ?? []
-  const task = view && locate(view, container)?.task
+  const task = view && findTaskContainer(view, container)?.task
   const stack = task?.serviceAnnotations.labels[stackLabel]
   // Show a task's container by its name, and shorten any other full ID as `docker ps` does.
   const named =

@@ -48,7 +48,7 @@ const cheapFilters = 'id name label mode role membership node.label service node
 /** For networks, `id` and `name` are regular expressions, which can be very slow. */
 const networkFilters = ['driver', 'scope', 'label']
 /** These routes read no objects. */
-const aboutDaemon = new Set<RouteDefinition>([
+const daemonInfoRoutes = new Set<RouteDefinition>([
   systemOperations.ping,
   systemOperations.pingHead,
   systemOperations.version,
@@ -105,7 +105,7 @@ export class TaskRequests {
 async function check({ read }: TaskCaller, definition: RouteDefinition, { request, raw }: FastifyReply) {
   if (hasBody(request.raw)) raw.setHeader('Connection', 'close')
   if (hasBody(request.raw) || !mayCall('discover', definition)) throw createTaskRefusal()
-  if (aboutDaemon.has(definition)) return undefined
+  if (daemonInfoRoutes.has(definition)) return undefined
   const accepted = definition === networkOperations.list ? networkFilters : cheapFilters
   const filters = Filters.parse(request.query as Query, accepted)
   if (Object.values(filters.all).flat().length > limits.filterValues)

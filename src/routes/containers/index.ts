@@ -5,7 +5,7 @@ import { forwardWithBody } from '../engine.js'
 import { parseForEngine, readBody, maxValuesWithPorts } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { createHostPortRewriter } from './host-ports.js'
-import { inspectRoutes } from './inspect.js'
+import { registerInspectRoutes } from './inspect.js'
 import { createNetworkRewriter } from './networks.js'
 import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
@@ -30,13 +30,13 @@ export function registerContainerRoutes(app: FastifyInstance, context: RouteCont
     createNameRewriter(context),
     createExposedPortRewriter(context),
   ]
-  createRoute(app, context, rewriters)
-  inspectRoutes(app, context, rewriters)
+  registerCreateRoute(app, context, rewriters)
+  registerInspectRoutes(app, context, rewriters)
   registerLifeCycleRoutes(app, context)
 }
 
 /** Handles `docker create`: passes the request body through each `ContainerRewriter`, then sends it to the engine. */
-function createRoute(
+function registerCreateRoute(
   app: FastifyInstance,
   { env, backend: { engine, swarm }, names }: RouteContext,
   rewriters: readonly ContainerRewriter[],

@@ -8,7 +8,7 @@ import type { RouteContext } from '../context.js'
 import { forwardToEngine } from '../engine.js'
 import { sendUnchecked } from '../http/response.js'
 import { parseBody, relay } from '../http/engine.js'
-import { containerQuery } from '../swarm-filters.js'
+import { buildContainerQuery } from '../swarm-filters.js'
 import { addBindings } from './host-ports.js'
 import { resolveNameFilters, addServiceLabel } from './name-rewriter.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
@@ -18,7 +18,7 @@ import { intercept } from '../serve.js'
 import { relayedRoutes } from '../schema/engine/routes.js'
 
 /** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
-export function inspectRoutes(
+export function registerInspectRoutes(
   app: FastifyInstance,
   context: RouteContext,
   rewriters: readonly ContainerRewriter[],
@@ -41,7 +41,7 @@ export function inspectRoutes(
 
   const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const url = await resolveNameFilters(context.names, request.access, request.url)
-    const { path, select } = await containerQuery(env, engine, url, request.headers['user-agent'])
+    const { path, select } = await buildContainerQuery(env, engine, url, request.headers['user-agent'])
     if (active().length === 0 && select === undefined) return forwardToEngine(engine, request, reply, path)
     return respond(reply, path, (content) => {
       const listed = content as readonly ListedContainer[]

@@ -10,7 +10,7 @@ import {
 } from '../../node/attachments/requests.js'
 import type { RouteContext } from '../context.js'
 import type { LocalNetwork } from '../find-network.js'
-import { localNetworks } from '../local-networks.js'
+import { listLocalNetworks } from '../local-networks.js'
 import type { ContainerRewriter, ShownEndpoint, InspectedContainer, ListedContainer } from './rewriter.js'
 
 type Labels = ListedContainer['Labels']
@@ -33,7 +33,7 @@ interface NodeNetworks {
  */
 export function createNetworkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
   async function readNodeNetworks(): Promise<NodeNetworks> {
-    const networks = await localNetworks(env, engine)
+    const networks = await listLocalNetworks(env, engine)
     return {
       backing: networks.filter(({ network, engineId }) => network.Id !== engineId),
       getHeld: (containerId) => swarm.attachments?.getNetworks(containerId) ?? [],

@@ -7,7 +7,7 @@ export function versionObject(index: number): { readonly Index?: number } {
 }
 
 /** Returns the fields that the JSON of every cluster object starts with. */
-export function head({ id, version, createdAtMs, updatedAtMs }: Meta) {
+export function toMetaFields({ id, version, createdAtMs, updatedAtMs }: Meta) {
   return {
     ID: id,
     Version: { Index: version },

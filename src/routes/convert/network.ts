@@ -4,7 +4,7 @@ import type { Network } from '../../model/objects.js'
 import type { IPAM } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'
 import { stringifyExact } from './json.js'
-import { head, omitEmpty } from './meta.js'
+import { toMetaFields, omitEmpty } from './meta.js'
 
 type StringMap = Readonly<Record<string, string>>
 
@@ -59,7 +59,7 @@ export const encodeAttachedNetwork = memoize((network: Network) => {
   // The default ingress network, which is created with the cluster, shows no driver name.
   const isDefaultIngress = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
   return stringifyExact({
-    ...head(network),
+    ...toMetaFields(network),
     Spec: {
       ...omitEmpty({ Name: spec.Name }),
       Labels: spec.Labels ?? {},

@@ -3,7 +3,7 @@ import type { Node } from '../../model/objects.js'
 import { canonicalize, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
 import type { ManagerStatus } from '../backend.js'
 import { stringifyExact } from './json.js'
-import { head, omitEmpty } from './meta.js'
+import { toMetaFields, omitEmpty } from './meta.js'
 
 const encodeWorker = memoize((node: Node) => Buffer.from(`${encodeOpenNode(node)}}`))
 
@@ -19,7 +19,7 @@ export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buff
 const encodeOpenNode = memoize((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({
-    ...head(node),
+    ...toMetaFields(node),
     Spec: canonicalize(NodeSpecSchema, node.spec),
     Description: toDescription(node),
     Status: { State: state, ...omitEmpty({ Message: message, Addr: addr }) },

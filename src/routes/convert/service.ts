@@ -12,7 +12,7 @@ import { formatTime } from '../../model/text/time.js'
 import { isPaused } from '../../model/services/update-state.js'
 import type { ServiceResponse } from '../schema/types.js'
 import { stringifyExact } from './json.js'
-import { head, omitEmpty, versionObject } from './meta.js'
+import { toMetaFields, omitEmpty, versionObject } from './meta.js'
 
 /** Counts of a service's tasks, as `GET /services?status=true` shows them. */
 export type ServiceStatus = NonNullable<ServiceResponse['ServiceStatus']>
@@ -50,7 +50,7 @@ const encodeParts = memoize(encode)
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {
   const update = hidesPause(service) ? undefined : service.updateStatus
   const first = {
-    ...head(service),
+    ...toMetaFields(service),
     Spec: service.spec,
     ...omitEmpty({ PreviousSpec: service.previousSpec }),
     Endpoint: toEndpoint(service.endpoint),

@@ -2,7 +2,7 @@ import type { Cluster } from '../../model/objects.js'
 import { canonicalize, SwarmSpecSchema } from '../../model/spec/index.js'
 import { zeroTime } from '../../model/text/time.js'
 import type { ManagerBackend } from '../backend.js'
-import { head } from './meta.js'
+import { toMetaFields } from './meta.js'
 
 /** The manager's properties that appear in the swarm's API response. */
 export type SwarmFacts = Pick<ManagerBackend, 'tlsInfo' | 'rootRotationInProgress'>
@@ -11,7 +11,7 @@ export type SwarmFacts = Pick<ManagerBackend, 'tlsInfo' | 'rootRotationInProgres
 export function toClusterInfo(cluster: Cluster, { tlsInfo, rootRotationInProgress }: SwarmFacts) {
   const pools = cluster.defaultAddressPools
   return {
-    ...head(cluster),
+    ...toMetaFields(cluster),
     Spec: canonicalize(SwarmSpecSchema, cluster.spec),
     TLSInfo: tlsInfo,
     RootRotationInProgress: rootRotationInProgress,

@@ -6,7 +6,7 @@ import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
 import { toPorts } from './service.js'
 import { stringifyExact } from './json.js'
-import { head, omitEmpty, versionObject, stripBraces } from './meta.js'
+import { toMetaFields, omitEmpty, versionObject, stripBraces } from './meta.js'
 import { encodeAttachedNetwork } from './network.js'
 
 /** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
@@ -22,7 +22,7 @@ const encodeOnce = memoize((task: Task, ...networks: readonly (Network | undefin
 )
 
 function encode(task: Task, networks: readonly (Network | undefined)[]): string {
-  const start = { ...head(task), Labels: {} }
+  const start = { ...toMetaFields(task), Labels: {} }
   const middle = {
     ...omitEmpty({ ServiceID: task.serviceId, Slot: task.slot, NodeID: task.nodeId }),
     Status: toTaskStatus(task),

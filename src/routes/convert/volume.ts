@@ -1,7 +1,7 @@
 import type { Volume } from '../../model/objects.js'
 import { canonicalize, ClusterVolumeSpecSchema } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'
-import { head, omitEmpty } from './meta.js'
+import { toMetaFields, omitEmpty } from './meta.js'
 
 /**
  * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. `Status` reports
@@ -19,7 +19,7 @@ export function toVolume(volume: Volume) {
   }))
   return {
     ClusterVolume: {
-      ...head(volume),
+      ...toMetaFields(volume),
       Spec: canonicalize(ClusterVolumeSpecSchema, clusterSpec),
       ...omitEmpty({ PublishStatus }),
       Info:

@@ -11,7 +11,7 @@ import { taskIdLabel } from '../../worker/executor/container-config.js'
 import type { ContainerNames } from '../container-names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import type { Query } from '../http/query.js'
-import { localNetworks } from '../local-networks.js'
+import { listLocalNetworks } from '../local-networks.js'
 import { allowsService, filtersByService, toEngineFilters } from '../swarm-filters.js'
 
 /** Adapts a client's filters for the engine. Drops those that `createContainerEventRewriter` applies. */
@@ -60,7 +60,7 @@ export function createNetworkEventRewriter(env: Env, engine: HostEngine): (line:
   /** Networks by engine ID. A removed network stays in the map until its `destroy` event. */
   const known = new Map<string, NetworkInspect>()
   const learn = async () => {
-    for (const { engineId, network } of await localNetworks(env, engine)) known.set(engineId, network)
+    for (const { engineId, network } of await listLocalNetworks(env, engine)) known.set(engineId, network)
   }
   const learned = learn()
   return async (line) => {

@@ -39,7 +39,7 @@ export function parseStrictBoolean<Q extends Query>(query: Q, name: keyof Q & st
  * Like `parseStrictBoolean`, with the shorter error message that Docker uses for the `rotate…` parameters.
  * @throws {SwarmError} InvalidArgument.
  */
-export function rotateFlag<Q extends Query>(query: Q, name: keyof Q & string): boolean {
+export function parseRotateFlag<Q extends Query>(query: Q, name: keyof Q & string): boolean {
   const value = query[name] || 'false'
   const parsed = parseGoBoolean(value)
   if (parsed === undefined) throw badRequest(`invalid value for ${name}: ${value}`)

@@ -9,11 +9,11 @@ import { parseForEngine, readBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
 import { findNetworkToInspect } from '../find-network.js'
-import { localNetworks } from '../local-networks.js'
+import { listLocalNetworks } from '../local-networks.js'
 import { intercept, type RequestOf } from '../serve.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
-export function connectRoutes(
+export function registerConnectRoutes(
   app: FastifyInstance,
   { env, backend: { engine, swarm }, names }: RouteContext,
 ): void {
@@ -21,7 +21,7 @@ export function connectRoutes(
   const listBackingNetworks = async (ref: string): Promise<readonly string[]> => {
     if (swarm.attachments === undefined) return []
     try {
-      const local = await localNetworks(env, engine)
+      const local = await listLocalNetworks(env, engine)
       const { owner, network } = findNetworkToInspect(local, undefined, ref, '')
       if (owner !== 'swarm') return []
       return local.filter((entry) => entry.network.Id === network.Id).map(({ engineId }) => engineId)

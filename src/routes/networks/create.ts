@@ -14,14 +14,17 @@ import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
 import { readViewIfManager } from '../access/request-access.js'
 import type { FoundNetwork, LocalNetwork } from '../find-network.js'
-import { localNetworks } from '../local-networks.js'
+import { listLocalNetworks } from '../local-networks.js'
 import { reachWarning } from './reach.js'
 import { serve } from '../serve.js'
 
 const notManagerText = 'This node is not a swarm manager.'
 
 /** Handles `docker network create`. The driver and scope decide between a cluster and a local network. */
-export function createRoute(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
+export function registerCreateRoute(
+  app: FastifyInstance,
+  { env, backend: { engine, swarm } }: RouteContext,
+): void {
   const creations = new SerialQueue()
 
   serve(app, networkOperations.create, async ({ access, body, rawBody, apiVersion }, reply) => {
@@ -34,7 +37,7 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
       return sendJson(reply, { Id: id, Warning: '' })
     }
     const view = await readViewIfManager(access)
-    const taken = listTakenNames(await localNetworks(env, engine), view)
+    const taken = listTakenNames(await listLocalNetworks(env, engine), view)
     checkNameIsFree(taken.swarm, spec.Name)
     if (!belongsToSwarm(spec)) return createLocally(reply, rawBody, spec.Driver)
     checkMayCreate(swarm, spec)

@@ -14,15 +14,15 @@ import { parseStrictBoolean, type Query } from '../http/query.js'
 import type { ResponseOf } from '../schema/infer.js'
 import { networkOperations as operations, type networkOperations } from '../schema/networks.js'
 import { readViewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
-import { connectRoutes } from './connect.js'
-import { createRoute } from './create.js'
+import { registerConnectRoutes } from './connect.js'
+import { registerCreateRoute } from './create.js'
 import {
   findNetworkToInspect,
   findNetworkToRemove,
   mergeNetworks,
   listVisibleNetworks,
 } from '../find-network.js'
-import { localNetwork, localNetworks } from '../local-networks.js'
+import { inspectLocalNetwork, listLocalNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { buildIpamStatus, listMembers } from './members.js'
 import { serve } from '../serve.js'
@@ -38,7 +38,7 @@ export function registerNetworkRoutes(app: FastifyInstance, context: RouteContex
   const { engine, swarm } = backend
   /** Only an administrator sees the networks of the host, and the containers in them. */
   const listLocal = async ({ role }: RequestAccess, query?: string) =>
-    role === 'admin' ? localNetworks(env, engine, query) : []
+    role === 'admin' ? listLocalNetworks(env, engine, query) : []
 
   for (const definition of [operations.list, { route: 'GET /networks/', role: 'view' } as const]) {
     serve(app, definition, async ({ access, query }, reply) => {
@@ -59,7 +59,8 @@ export function registerNetworkRoutes(app: FastifyInstance, context: RouteContex
     const local = await listLocal(request.access)
     const view = await readViewIfManager(request.access)
     const { network, owner, engineId } = findNetworkToInspect(local, view, params.id, query.scope ?? '')
-    const fromEngine = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
+    const fromEngine =
+      engineId === undefined ? undefined : await inspectLocalNetwork(engine, engineId, verbose)
     if (owner === 'engine') return sendUnchecked(reply, fromEngine ?? network)
 
     const stored = view?.networks.get(network.Id)
@@ -79,7 +80,7 @@ export function registerNetworkRoutes(app: FastifyInstance, context: RouteContex
     })
   })
 
-  createRoute(app, context)
+  registerCreateRoute(app, context)
 
   serve(app, operations.remove, async ({ access, params }, reply) => {
     const local = await listLocal(access)
@@ -98,7 +99,7 @@ export function registerNetworkRoutes(app: FastifyInstance, context: RouteContex
     sendJson(reply, await pruneNetworks(context, access, query)),
   )
 
-  connectRoutes(app, context)
+  registerConnectRoutes(app, context)
 }
 
 /**

@@ -15,7 +15,7 @@ const recheckMs = 500
  * After each reading, a request pauses for a multiple of the time that it took. That limits its CPU use in a busy
  * swarm.
  */
-const rest = { factor: 8, maxMs: 250 }
+const pauseAfterReading = { factor: 8, maxMs: 250 }
 
 export interface WaitingRequest {
   readonly access: RequestAccess
@@ -56,7 +56,7 @@ export async function awaitOutcome<T extends Reading>(
       if (!lacksLeader || isLate()) throw error
     })
     if (manager === undefined) {
-      await sleep(env, rest.maxMs)
+      await sleep(env, pauseAfterReading.maxMs)
       continue
     }
 
@@ -73,7 +73,7 @@ export async function awaitOutcome<T extends Reading>(
       isKeptAlive = true
     }
     const readingMs = env.monotonicMs() - beganMs
-    await sleep(env, Math.min(rest.factor * readingMs, rest.maxMs))
+    await sleep(env, Math.min(pauseAfterReading.factor * readingMs, pauseAfterReading.maxMs))
 
     const { stackName } = reading
     const getVersion = () => (stackName === undefined ? changes.version : changes.getStackVersion(stackName))

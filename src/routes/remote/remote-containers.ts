@@ -26,7 +26,7 @@ import { readBody } from '../http/body.js'
 import { parseBody, relay, takeOver } from '../http/engine.js'
 import { getCloseSignal } from '../http/stream.js'
 import { checkDeployerExec, RemoteExecs, type RemoteExec } from './remote-execs.js'
-import { locate, type TaskContainer } from '../task-container.js'
+import { findTaskContainer, type TaskContainer } from '../task-container.js'
 
 /** A request for a container on another node. */
 export interface RemoteCall {
@@ -89,7 +89,7 @@ export class RemoteContainers {
     }
     const [, reference = '', verb = '', query = ''] = containerPath.exec(path) ?? []
     const view = containerVerbs[method]?.includes(verb) === true ? access.localManager()?.view : undefined
-    const container = view && locate(view, decode(reference))
+    const container = view && findTaskContainer(view, decode(reference))
     if (container === undefined) return absent(`No such container: ${reference}`)
     const { task } = container
     const stack = task.serviceAnnotations.labels[stackLabel]
@@ -238,7 +238,7 @@ export class RemoteContainers {
     try {
       const callee = call.access.getCallee(container.nodeId)
       const engineRequest = { ...relayed, method: request.method ?? 'GET', path }
-      return await callee.open(buildEngineCall(verb), engineRequest, { ...options, purpose })
+      return await callee.open(chooseEngineCall(verb), engineRequest, { ...options, purpose })
     } catch (error) {
       if (hasCode(error, 'FailedPrecondition')) throw new SwarmError('PermissionDenied', error.message)
       throw unreachable(call, error)
@@ -256,7 +256,7 @@ export class RemoteContainers {
 const isFollowed = (verb: string) => verb === 'logs' || verb === 'stats' || verb === 'wait'
 const isProcess = (verb: string) => verb === 'attach' || verb === 'start'
 
-function buildEngineCall(verb: string) {
+function chooseEngineCall(verb: string) {
   if (isFollowed(verb)) return engineCalls.follow
   if (isProcess(verb)) return engineCalls.attach
   return verb === 'archive' ? engineCalls.copy : engineCalls.request

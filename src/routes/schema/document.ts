@@ -101,7 +101,7 @@ export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-s
     summary: (op.stability ?? 'stable') === 'stable' ? op.summary : `${op.summary} (${op.stability})`,
     ...(op.description !== undefined && { description: op.description }),
     ...(op.route.includes('{id}') && {
-      params: Type.Object({ id: text(op.idText ?? describeOperationId(op)) }),
+      params: Type.Object({ id: text(op.idText ?? describeIdParameter(op)) }),
     }),
     ...(op.query !== undefined && { querystring: buildArguments(op.query, op.required) }),
     ...(headers !== undefined && { headers: buildArguments(headers, op.required) }),
@@ -130,7 +130,7 @@ const idTexts: Readonly<Record<string, string>> = {
   '/skep/v1/volume-moves': 'ID of the move, or the name of a volume that is being moved.',
 }
 
-function describeOperationId({ route }: Operation): string {
+function describeIdParameter({ route }: Operation): string {
   const [path = ''] = splitRoute(route)[1].split('/{id}')
   const kind = /(\w+)s$/.exec(path)?.[1]
   return idTexts[path] ?? `ID or name of the ${kind}, or an unambiguous beginning of its ID.`

@@ -10,7 +10,7 @@ type Fields = Readonly<Record<string, unknown>>
 const longestList = 60
 
 /** Returns the old and the new value of a change. Each is undefined if the spec lacks the field. */
-export function changeValues(change: SpecChange): readonly (string | undefined)[] {
+export function formatChangeValues(change: SpecChange): readonly (string | undefined)[] {
   const { path, before, after } = change
   if (path.endsWith('.Image') && typeof before === 'string' && typeof after === 'string')
     return imageTexts(before, after, change)

@@ -8,7 +8,7 @@ import { cronOperations as operations, type CronState } from '../schema/cron.js'
 import { serve } from '../serve.js'
 
 /** The route with which `skep run` starts a job now. */
-export function runRoute(app: FastifyInstance): void {
+export function registerCronRunRoute(app: FastifyInstance): void {
   serve(app, operations.run, async ({ access, params, query }, reply) => {
     const { replace } = query
     const { view, control } = await access.manager()

@@ -19,7 +19,7 @@ import { heartbeatMs, sliceLimits } from '../http/response.js'
 /**
  * After a batch, the stream pauses in proportion to the number of changes. So a single change is sent almost at once.
  */
-const rest = { perChangeMs: 5, maxMs: 100 }
+const pauseAfterBatch = { perChangeMs: 5, maxMs: 100 }
 
 /** A stack is not stored. It changes with its services, tasks and deployments. */
 type WatchedTable = Written['table'] | 'stacks'
@@ -51,7 +51,7 @@ export interface WatchRequest {
  * Streams changed objects as JSON lines. Each line has a `version`, and brings the client up to date with that version.
  * A slow client gets only the latest state of each object, so its backlog holds at most one entry per object.
  */
-export async function* changeLines(
+export async function* streamChangeLines(
   env: Env,
   manager: ManagerReader,
   { since, signal, isCurrent, isRestricted = false }: WatchRequest,
@@ -94,7 +94,7 @@ export async function* changeLines(
       }
       const { changes, last } = takeFirst(pending, encode)
       yield encodeLine(pending.size === 0 ? feed.version : last, changes)
-      await sleep(env, Math.min(changes.length * rest.perChangeMs, rest.maxMs))
+      await sleep(env, Math.min(changes.length * pauseAfterBatch.perChangeMs, pauseAfterBatch.maxMs))
     }
   } finally {
     unlisten()

@@ -5,11 +5,11 @@ import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { ResponseStream } from '../http/stream.js'
 import { watchOperation } from '../schema/watch.js'
-import { changeLines } from './changes.js'
+import { streamChangeLines } from './changes.js'
 import { serve } from '../serve.js'
 
 /** Streams changes to the swarm's objects. Works on any manager. */
-export function watchRoute(app: FastifyInstance, { env, closing }: RouteContext): void {
+export function registerWatchRoute(app: FastifyInstance, { env, closing }: RouteContext): void {
   serve(app, watchOperation, async (request, reply) => {
     const { since, timeoutSeconds } = request.query
     const linesUntil = await prepareWatch(env, request.access, since)
@@ -37,5 +37,5 @@ export async function prepareWatch(
   const manager = await access.manager()
   const isCurrent = () => access.localManager()?.changes === manager.changes
   const isRestricted = access.restriction !== undefined
-  return (signal) => changeLines(env, manager, { since, signal, isCurrent, isRestricted })
+  return (signal) => streamChangeLines(env, manager, { since, signal, isCurrent, isRestricted })
 }

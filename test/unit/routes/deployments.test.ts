@@ -5,7 +5,7 @@ import type { Spec } from '../../../src/model/spec/schema.js'
 import type { SwarmError } from '../../../src/model/errors.js'
 import type { DeploymentResponse, StackHistory } from '../../../src/routes/schema/types.js'
 import type { WatchMessageSchema } from '../../../src/routes/schema/watch.js'
-import { changeLines } from '../../../src/routes/watch/changes.js'
+import { streamChangeLines } from '../../../src/routes/watch/changes.js'
 import { shopService } from '../../lib/attacks/escapes.js'
 import { runFor } from '../../lib/fakes/run-for.js'
 import { foreign, root, userApp } from './user-app.js'
@@ -121,7 +121,7 @@ for (const isRestricted of [false, true]) {
       view: isRestricted ? restrictedView(user, store.view) : store.view,
     }
     const watch = async (since?: number) => {
-      const lines = changeLines(env, manager, {
+      const lines = streamChangeLines(env, manager, {
         since,
         signal: t.signal,
         isCurrent: () => true,

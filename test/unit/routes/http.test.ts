@@ -9,7 +9,7 @@ import {
   parseLenientBoolean,
   parseObjectVersion,
   parseQuery,
-  rotateFlag,
+  parseRotateFlag,
   parseStrictBoolean,
 } from '../../../src/routes/http/query.js'
 import { splitVersion } from '../../../src/routes/http/versions.js'
@@ -56,7 +56,7 @@ describe('query parameters', () => {
     assert.throws(() => parseStrictBoolean({ status: 'zz' }, 'status'), {
       message: 'invalid value for status: zz: strconv.ParseBool: parsing "zz": invalid syntax',
     })
-    assert.throws(() => rotateFlag({ rotateWorkerToken: 'maybe' }, 'rotateWorkerToken'), {
+    assert.throws(() => parseRotateFlag({ rotateWorkerToken: 'maybe' }, 'rotateWorkerToken'), {
       message: 'invalid value for rotateWorkerToken: maybe',
     })
   })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { taskName } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { locate } from '../../../src/routes/task-container.js'
+import { findTaskContainer } from '../../../src/routes/task-container.js'
 import { aTask, newObject } from '../../lib/fakes/builders.js'
 import { instantStore } from '../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -27,12 +27,12 @@ test('task containers are found by name or by a long ID prefix', async () => {
   const task = view.tasks.get('t2')
   assert.ok(task !== undefined)
   const found = { nodeId: 'n2', task, containerId: 'c'.repeat(64) }
-  assert.deepEqual(locate(view, taskName(task)), found)
-  assert.deepEqual(locate(view, `/${taskName(task)}`), found)
-  assert.deepEqual(locate(view, 'c'.repeat(64)), found)
-  assert.deepEqual(locate(view, 'c'.repeat(12)), found)
+  assert.deepEqual(findTaskContainer(view, taskName(task)), found)
+  assert.deepEqual(findTaskContainer(view, `/${taskName(task)}`), found)
+  assert.deepEqual(findTaskContainer(view, 'c'.repeat(64)), found)
+  assert.deepEqual(findTaskContainer(view, 'c'.repeat(12)), found)
   // In order: too short, ambiguous, not an ID, no container yet, and wrong names that contain a task's ID.
   for (const reference of ['c'.repeat(11), 'a'.repeat(12), 'web', 'waits', 't2', 'x.1.t2', '']) {
-    assert.equal(locate(view, reference), undefined, reference)
+    assert.equal(findTaskContainer(view, reference), undefined, reference)
   }
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { Spec } from '../../../src/model/spec/schema.js'
 import type { WatchMessageSchema } from '../../../src/routes/schema/watch.js'
-import { changeLines } from '../../../src/routes/watch/changes.js'
+import { streamChangeLines } from '../../../src/routes/watch/changes.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { testApp } from './fake-backend.js'
 
@@ -21,7 +21,7 @@ async function setUp(t: TestContext) {
   const { control, swarm } = tested
   const watch = async (since?: number, isCurrent = () => true): Promise<Client> => {
     const manager = await swarm.manager()
-    const lines = changeLines(env, manager, { since, signal: new AbortController().signal, isCurrent })
+    const lines = streamChangeLines(env, manager, { since, signal: new AbortController().signal, isCurrent })
     const next = async () => {
       const line = lines.next()
       for (let turn = 0; turn < 10; turn++) await Promise.resolve().then(() => env.advance(1000))
