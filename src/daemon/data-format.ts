@@ -14,7 +14,7 @@ const FormatSchema = Type.Object({
   /** Version of the skepd that wrote this file. */
   release: Type.Optional(Type.String()),
 })
-const markShape = new Shape(FormatSchema)
+const formatShape = new Shape(FormatSchema)
 
 /**
  * Checks that this skepd can read the data root, and records its cluster version in `format.json`.
@@ -24,7 +24,7 @@ const markShape = new Shape(FormatSchema)
 export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
   const path = join(dataRoot, 'format.json')
   const text = systemFiles.read(path)
-  const stored = markShape.parse(text)
+  const stored = formatShape.parse(text)
   if (text !== undefined && stored === undefined)
     throw new OptionError(
       `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,

@@ -96,7 +96,7 @@ export class Listeners {
   async #getAcceptor(server: Server, socketName: SocketName): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
     const serve: Accept = (socket) =>
-      this.serve(socket, { name: describeSocket(socket), from: socket.remoteAddress ?? socketName })
+      this.serve(socket, { name: getCallerName(socket), from: socket.remoteAddress ?? socketName })
     const bound = server.address()
     // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
     if (bound === null || typeof bound === 'string')
@@ -109,7 +109,8 @@ export class Listeners {
           from: socketName,
         })
       }
-    const secured = (next: Accept) => (tls === undefined ? next : secure(tls, this.#unauthenticated, next))
+    const secured = (next: Accept) =>
+      tls === undefined ? next : createSecureAcceptor(tls, this.#unauthenticated, next)
     if (tls?.clientCa !== undefined) return secured(serve)
     const peerUid = allowsInsecureTcp ? undefined : createPeerUidLookup(server)
     if (peerUid !== undefined) return secured(restrictToOwner(peerUid, this.#unauthenticated, serve))
@@ -144,7 +145,7 @@ function restrictToOwner(peerUid: PeerUid, unauthenticated: ConnectionCounter, s
 }
 
 /** Returns a connection handler that performs the TLS handshake and then passes the socket to `serve`. */
-function secure(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Accept {
+function createSecureAcceptor(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Accept {
   const server = createTlsServer(tlsOptions(tls)).on('secureConnection', (socket) => {
     handshakes.admitted(socket)
     serve(socket)
@@ -154,7 +155,7 @@ function secure(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Ac
   return createTlsAcceptor(server, handshakes)
 }
 
-function describeSocket(socket: Socket): string {
+function getCallerName(socket: Socket): string {
   const name =
     socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate().subject?.CN : undefined
   return name === undefined ? localCallerName : `CN=${String(name)}`
