@@ -5,7 +5,7 @@ export function splitIntoChunks<T>(items: readonly T[], size: number): readonly 
 }
 
 /** Yields the chunks unchanged, and calls `onChunk` with each one first. */
-export async function* observed(
+export async function* tapChunks(
   chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
   onChunk: (chunk: Buffer) => void,
 ): AsyncGenerator<Buffer> {

@@ -23,7 +23,7 @@ export interface DetachedProcess {
  */
 export async function startDetached(env: Env, options: DetachedProcess): Promise<void> {
   const [command = '', ...args] = [
-    ...ownScope(env, options),
+    ...buildSystemdScopePrefix(env, options),
     process.execPath,
     '--max-semi-space-size=1',
     ...options.args,
@@ -46,7 +46,7 @@ export const isSystemService = (): boolean =>
   process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
 
 /** Returns a command prefix that runs a process outside skepd's systemd service, so it survives `systemctl kill`. */
-export function ownScope(
+export function buildSystemdScopePrefix(
   env: Env,
   { name, description }: Pick<DetachedProcess, 'name' | 'description'>,
 ): readonly string[] {
@@ -56,14 +56,14 @@ export function ownScope(
 }
 
 /** Returns a short alias for a file in an open directory, because Unix socket paths are limited to 107 bytes. */
-export const pathThrough = (directoryFd: number, name: string): string =>
+export const shortSocketPath = (directoryFd: number, name: string): string =>
   `/proc/self/fd/${directoryFd}/${name}`
 
 /** Whether a process listens on the socket at `path`, even if it is busy or suspended. */
 export async function isListening(path: string): Promise<boolean> {
   if (!existsSync(path) || !(await lstat(path)).isSocket()) return false
   const directory = await open(dirname(path))
-  const probe = connect(pathThrough(directory.fd, basename(path)))
+  const probe = connect(shortSocketPath(directory.fd, basename(path)))
   try {
     await once(probe, 'connect')
     return true

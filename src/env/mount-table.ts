@@ -40,7 +40,7 @@ export function isMountPoint(path: string, mountInfo: string): boolean {
 export function findUnmountedFileSystem(path: string, mountInfo: string, fstab: string): string {
   const wanted = Array.from(
     fstab.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
-    ([, directory, type = '']) => ({ mountPoint: unescaped(directory), type }),
+    ([, directory, type = '']) => ({ mountPoint: unescapeOctal(directory), type }),
   )
   const { mountPoint, type } = findMount(path, wanted)
   return mountPoint.length > findMount(path, parseMounts(mountInfo)).mountPoint.length ? type : ''
@@ -50,7 +50,7 @@ type Mount = Readonly<Record<'mountPoint' | 'type', string>>
 
 const contains = (directory: string, path: string) =>
   directory === '/' || `${path}/`.startsWith(`${directory}/`)
-const unescaped = (path = '') =>
+const unescapeOctal = (path = '') =>
   path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8)))
 
 /**
@@ -63,7 +63,7 @@ function parseMounts(mountInfo: string): readonly Mount[] {
   if (lastParsed?.mountInfo === mountInfo) return lastParsed.mounts
   const mounts = Array.from(
     mountInfo.matchAll(/^\S+ \S+ \S+ \S+ (\S+) .*? - (\S+)/gm),
-    ([, mountPoint, type = '']) => ({ mountPoint: unescaped(mountPoint), type }),
+    ([, mountPoint, type = '']) => ({ mountPoint: unescapeOctal(mountPoint), type }),
   )
   lastParsed = { mountInfo, mounts }
   return mounts

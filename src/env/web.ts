@@ -55,7 +55,7 @@ export const systemWeb: Web = {
         },
         resolve,
       )
-        .on('error', (error) => reject(withReason(error)))
+        .on('error', (error) => reject(unwrapError(error)))
         .end(body)
     })
     const reply = await readAtMost(response, maxBodyBytes)
@@ -65,7 +65,7 @@ export const systemWeb: Web = {
 }
 
 /** Unwraps Node.js's `AbortError` and `AggregateError`, whose own messages do not say what has failed. */
-function withReason(error: Error): Error {
+function unwrapError(error: Error): Error {
   if (error instanceof AggregateError)
     return new Error(error.errors.map((cause) => asError(cause).message).join(', '), { cause: error })
   return error.name === 'AbortError' ? asError(error.cause) : error

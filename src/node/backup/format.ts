@@ -4,7 +4,7 @@ import Value from 'typebox/value'
 import { readAll } from '../../client/connection.js'
 import { formatProblem } from '../../model/cluster/data-format.js'
 import { SwarmError, errorText } from '../../model/errors.js'
-import { observed } from '../../env/chunks.js'
+import { tapChunks } from '../../env/chunks.js'
 import { readTar, writeTar, type TarFile } from '../../env/tar.js'
 import { tryParseJson } from '../../model/text/json.js'
 
@@ -54,7 +54,7 @@ function* appendChecksums(files: readonly TarFile[]): Generator<TarFile> {
       hash.update(content)
       yield { name, content }
     } else {
-      const pieces = observed(content.pieces, (piece) => hash.update(piece))
+      const pieces = tapChunks(content.pieces, (piece) => hash.update(piece))
       yield { name, content: { ...content, pieces } }
     }
     sums.push(`${hash.digest('hex')}  ${name}\n`)

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
+import { isListening, shortSocketPath, startDetached } from '../../../env/detached.js'
 import { mapValues } from '../../../env/own.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { PartHost } from '../../../worker/agent/part.js'
@@ -40,7 +40,7 @@ export function processWatchdog({ env, engine, swarmDirectory }: PartHost): Watc
 async function exchange(directory: string, changes: NamedAlarms): Promise<NamedAlarms> {
   const handle = await open(directory)
   try {
-    const socket = connect(pathThrough(handle.fd, watchdogSocket)).end(JSON.stringify(changes))
+    const socket = connect(shortSocketPath(handle.fd, watchdogSocket)).end(JSON.stringify(changes))
     socket.setTimeout(timeoutMs, () => socket.destroy(new Error('the watchdog does not respond')))
     const alarms = alarmsShape.parse(await text(socket))
     if (alarms === undefined) throw new Error('the watchdog has refused its alarms')

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { observed } from '../../../env/chunks.js'
+import { tapChunks } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
@@ -180,7 +180,7 @@ export class BlobStore {
     const name = `.${this.#env.randomBytes(8).toString('hex')}`
     const temporary = join(this.#blobs, name)
     filesInUse?.add(name)
-    await files.write(temporary, observed(content, note), 0o600)
+    await files.write(temporary, tapChunks(content, note), 0o600)
     const digest = `sha256:${hash.digest('hex')}`
     filesInUse?.add(stripAlgorithm(digest))
     // An unused blob of this name may be being deleted.

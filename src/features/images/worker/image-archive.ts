@@ -4,7 +4,7 @@ import { buffer, text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import { Type } from 'typebox'
-import { observed } from '../../../env/chunks.js'
+import { tapChunks } from '../../../env/chunks.js'
 import { memoize } from '../../../env/memoize.js'
 import { readTar, writeTar, type TarEntry } from '../../../env/tar.js'
 import { errorText, SwarmError, badRequest } from '../../../model/errors.js'
@@ -123,7 +123,7 @@ export async function receiveUpload(
 ): Promise<ManifestFile> {
   const { blobs, put, count } = target
   try {
-    const counted = observed(archive, ({ length }) => count(length))
+    const counted = tapChunks(archive, ({ length }) => count(length))
     const image = await storeArchive(counted, { getSize: () => undefined, put })
     const diffIds = await readDiffIds(image.config, blobs)
     if (diffIds.length !== image.layers.length) throw new Error('its config names other layers')

@@ -1,4 +1,4 @@
-import { observed } from '../../../env/chunks.js'
+import { tapChunks } from '../../../env/chunks.js'
 import { isTransient, SwarmError } from '../../../model/errors.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
@@ -229,7 +229,7 @@ export class NodeImages extends ImageSource {
       manifest: digest,
       platform: await readPlatform(config, blobs),
     })
-    const counted = observed(archive, ({ length }) => onProgress?.(length))
+    const counted = tapChunks(archive, ({ length }) => onProgress?.(length))
     const stored = await blobs.addWhole(async (put) => {
       const received = await receiveUpload(counted, { blobs, put, count: createSizeLimiter() })
       verify(await describe(received))
@@ -304,7 +304,7 @@ export class NodeImages extends ImageSource {
     const fill = async () => {
       const pushed = await this.#push(image, {
         getSize: (digest) => blobs.getSize(digest),
-        put: (content) => blobs.put(observed(content, ({ length }) => onProgress?.(length))),
+        put: (content) => blobs.put(tapChunks(content, ({ length }) => onProgress?.(length))),
       })
       const sizes = pushed.layers.map(async (layer) => {
         // A gzip stream ends with its uncompressed size.

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
-import { observed } from '../../../env/chunks.js'
+import { tapChunks } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
@@ -133,7 +133,7 @@ export class TransferJob {
     const { image, source = '' } = this.request
     const chunks = await this.#context.fetch({ image, blob: digest, source }, this.#abort.signal)
     let receivedBytes = 0
-    return observed(chunks, ({ length }) => {
+    return tapChunks(chunks, ({ length }) => {
       receivedBytes += length
       if (receivedBytes > size)
         throw new SwarmError('FailedPrecondition', 'the source node sent more than the blob')
@@ -141,6 +141,6 @@ export class TransferJob {
   }
 
   #countProgress(chunks: Chunks): AsyncIterable<Buffer> {
-    return observed(chunks, ({ length }) => (this.#doneBytes += length))
+    return tapChunks(chunks, ({ length }) => (this.#doneBytes += length))
   }
 }

@@ -4,7 +4,7 @@
 // The files first go into a staging volume on the target node. `installing` then puts them in the real volume's place.
 
 import type { TSchema } from 'typebox'
-import { observed } from '../../../env/chunks.js'
+import { tapChunks } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { isDockerSocket } from '../../../model/services/docker-socket.js'
@@ -331,7 +331,7 @@ export class MoveStep {
       try {
         const copied = this.#callee(to).call(volumeCalls.receive, args, {
           ...this.#options,
-          input: observed(output, ({ length }) => (copiedBytes += length)),
+          input: tapChunks(output, ({ length }) => (copiedBytes += length)),
         })
         while ((await inTime(this.#context.env, progressEveryMs, copied)) === undefined) {
           await this.#write(saveProgress)

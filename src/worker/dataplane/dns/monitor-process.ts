@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { ownScope } from '../../../env/detached.js'
+import { buildSystemdScopePrefix } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { hasErrno } from '../../../env/expected-errors.js'
 import { mapLimit } from '../../../env/map-limit.js'
@@ -47,7 +47,10 @@ export class MonitorProcess {
 
   private constructor(env: Env, configPath: string) {
     this.#env = env
-    const scope = ownScope(env, { name: 'dns', description: 'DNS server of Skep for containers' })
+    const scope = buildSystemdScopePrefix(env, {
+      name: 'dns',
+      description: 'DNS server of Skep for containers',
+    })
     const [command, ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
     this.#child = spawn(command, args, {
       argv0: processName,

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
+import { isListening, shortSocketPath, startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { firstError } from '../apply/command-runner.js'
 import type { Forwarding } from './sockets.js'
@@ -77,7 +77,7 @@ export class Ipv6Proxy {
   async #request(request: string): Promise<string> {
     const directory = await open(this.#directory)
     try {
-      const socket = connect(pathThrough(directory.fd, controlSocket))
+      const socket = connect(shortSocketPath(directory.fd, controlSocket))
       socket.setTimeout(timeoutMs, () => socket.destroy(new Error('it does not respond')))
       return await text(socket.end(`${request}end\n`))
     } finally {

@@ -6,7 +6,7 @@ import { formatBypass } from '../../../model/services/discovery.js'
 import { dockerSocket } from '../../../model/services/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
-import { isListening, pathThrough } from '../../../env/detached.js'
+import { isListening, shortSocketPath } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, isTransient, SwarmError } from '../../../model/errors.js'
@@ -77,14 +77,14 @@ export class SocketMounts {
    * this process's file descriptors, so other processes cannot use it.
    */
   get upstreamPath(): string {
-    return pathThrough(this.#dataRootFd, join(mountsDirectory, upstreamSocket))
+    return shortSocketPath(this.#dataRootFd, join(mountsDirectory, upstreamSocket))
   }
 
   /** Waits until a task mounts the service discovery socket. Returns the path on which skepd must serve that API. */
   async discoveryUpstreamPath(): Promise<string> {
     if (![...this.#relays].some(isForDiscovery))
       await new Promise<void>((resolve) => (this.#onDiscovery = resolve))
-    return pathThrough(this.#dataRootFd, join(discoveryDirectory, upstreamSocket))
+    return shortSocketPath(this.#dataRootFd, join(discoveryDirectory, upstreamSocket))
   }
 
   /** Whether any container on this node has ever mounted an API socket, and so been given a relay's socket instead. */

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { pathThrough, startDetached } from '../../../env/detached.js'
+import { shortSocketPath, startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { ignoring } from '../../../env/expected-errors.js'
 import { relaySocket, taskSocket } from './sources.js'
@@ -36,7 +36,7 @@ export async function openTaskSocket(directory: string, taskId: string): Promise
   await writeFile(join(directory, name), '', { flag: 'wx' }).catch(ignoring('EEXIST'))
   const handle = await open(directory)
   try {
-    const relay = connect(pathThrough(handle.fd, relaySocket))
+    const relay = connect(shortSocketPath(handle.fd, relaySocket))
     relay.setTimeout(timeoutMs, () => relay.destroy(new Error('the relay does not respond')))
     const response = await text(relay)
     if (response !== 'ok') throw new Error(response || 'the relay has exited')
