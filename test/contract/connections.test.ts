@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { afterEach, beforeEach, suite, test } from 'node:test'
-import { forgetConnections, forgetUnaccepted, isOneOf } from '../../src/worker/dataplane/apply/connections.js'
+import {
+  forgetConnections,
+  forgetPendingConnections,
+  isOneOf,
+} from '../../src/worker/dataplane/apply/connections.js'
 import { hostKernel as kernel } from '../../src/worker/dataplane/apply/host-kernel.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/runner/own-network.js'
@@ -35,7 +39,7 @@ suite("the kernel's connections", { skip }, () => {
           conntrack(`-I -t 100 -p ${protocol} ${ends(prefix, container, 5000 + at)}`)
         }
       await forgetConnections(kernel, 'n', isOneOf([`${prefix}1`, `${prefix}2`]))
-      await forgetUnaccepted(kernel, 'n', isOneOf([`${prefix}3`]))
+      await forgetPendingConnections(kernel, 'n', isOneOf([`${prefix}3`]))
 
       const listed = conntrack('-L')
       const left = containers.map((container) =>

@@ -82,11 +82,11 @@ const applyRetryMs = 1000
 /** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
 /** How long to wait for the agent to start when the container engine will not come up until skepd is ready. */
-const openMs = 300
+const queuedEngineWaitMs = 300
 /** The value of `#driverProblem` until the first check of skepd's network plugin has finished. */
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
-const startingMs = 6000
+const pendingStartTimeoutMs = 6000
 /** Retry interval for an engine that was unavailable when the agent started. */
 const engineRetryMs = 1000
 /** How long a graceful stop waits for the managers to acknowledge the last statuses. */
@@ -188,7 +188,8 @@ export class Agent {
   async startInTime(isEngineRequired: boolean, isEngineQueued = false): Promise<void> {
     try {
       const started = this.start().then(() => true)
-      if ((await inTime(this.#env, isEngineQueued ? openMs : engineTimeoutMs, started)) === true) return
+      if ((await inTime(this.#env, isEngineQueued ? queuedEngineWaitMs : engineTimeoutMs, started)) === true)
+        return
       this.#waitReason = 'the container engine is slow to answer'
     } catch (error) {
       if (!isTransient(error)) throw error
@@ -503,7 +504,8 @@ export class Agent {
     this.#cancelRetry()
     // Ignores a failed start here, because the caller of `start` gets the error.
     const started = this.#starting?.catch(() => undefined).then(() => true)
-    this.#isAbandoned = started !== undefined && (await inTime(this.#env, startingMs, started)) !== true
+    this.#isAbandoned =
+      started !== undefined && (await inTime(this.#env, pendingStartTimeoutMs, started)) !== true
     if (this.#running === undefined) return
     const { session, tables, db } = this.#running
     this.#cancelDescribe()

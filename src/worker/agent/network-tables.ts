@@ -110,7 +110,7 @@ export class NetworkTablesCache {
       return isAsked
     }
     this.#revision = message.revision
-    this.#tables = changedTables(this.#tables, message)
+    this.#tables = applyTablesUpdate(this.#tables, message)
     // Apply the update now, even during the backoff after a failure. It may fix the failure, and other nodes are
     // waiting for it.
     this.#queue.add(key)
@@ -176,22 +176,22 @@ export class NetworkTablesCache {
 /**
  * Returns the network tables that result from applying a manager's update. Unchanged objects are reused, not copied.
  */
-export function changedTables(before: NetworkTables, message: NetworkTablesMessage): NetworkTables {
+export function applyTablesUpdate(before: NetworkTables, message: NetworkTablesMessage): NetworkTables {
   const { nodeId } = before
   const { port, removedNodes, removedNetworks } = message
   const base = message.kind === 'complete' ? { nodes: new Map(), networks: new Map() } : before
   const networks = new Map<string, NetworkTable>(base.networks)
   for (const id of removedNetworks) networks.delete(id)
   for (const change of message.networks) {
-    const table = changedTable(networks.get(change.id), change)
+    const table = applyNetworkChange(networks.get(change.id), change)
     if (table !== undefined) networks.set(change.id, table)
   }
-  const nodes = changedRows(base.nodes, message.nodes, removedNodes)
+  const nodes = applyRowChanges(base.nodes, message.nodes, removedNodes)
   const { encryption } = message.kind === 'complete' ? message : before
   return { nodeId, port, ...(encryption !== undefined && { encryption }), nodes, networks }
 }
 
-function changedTable(
+function applyNetworkChange(
   known: NetworkTable | undefined,
   { network, endpoints, services, removed }: NetworkChange,
 ): NetworkTable | undefined {
@@ -199,13 +199,13 @@ function changedTable(
   return (
     base && {
       network: base.network,
-      endpoints: changedRows(base.endpoints, endpoints, removed),
-      services: changedRows(base.services, services, removed),
+      endpoints: applyRowChanges(base.endpoints, endpoints, removed),
+      services: applyRowChanges(base.services, services, removed),
     }
   )
 }
 
-function changedRows<T extends { readonly id: string }>(
+function applyRowChanges<T extends { readonly id: string }>(
   before: ReadonlyMap<string, T>,
   rows: readonly T[],
   removed: readonly string[],

@@ -53,7 +53,7 @@ export interface SessionListener {
 }
 
 /** The state of the current connection to a manager. */
-interface Live {
+interface LiveSession {
   readonly connection: Connection
   /** The node description that was sent in the `hello` message. */
   readonly greeting: NodeFacts
@@ -73,7 +73,7 @@ interface Live {
 }
 
 /** How a session ended. `wasOpen` is false if the manager never accepted the `hello`. */
-interface End {
+interface SessionEnd {
   readonly wasOpen: boolean
   readonly code: number
   readonly reason: string
@@ -89,7 +89,7 @@ export class SessionClient {
   readonly #listener: SessionListener
   readonly #stopping = new AbortController()
   #facts: NodeFacts
-  #live: Live | undefined
+  #live: LiveSession | undefined
   #running: Promise<void> | undefined
   /** The window over which nodes spread their reconnects after losing their manager. The manager sets it. */
   #reconnectSpreadMs = 0
@@ -190,10 +190,10 @@ export class SessionClient {
    * Runs one session and resolves when it ends.
    * @throws when no connection could be opened.
    */
-  async #session(): Promise<End> {
+  async #session(): Promise<SessionEnd> {
     const connection = await this.#connect()
     return new Promise((resolve) => {
-      const live: Live = {
+      const live: LiveSession = {
         connection,
         greeting: this.#facts,
         isOpen: false,
@@ -228,7 +228,7 @@ export class SessionClient {
     })
   }
 
-  #decode(live: Live, data: string | Buffer): void {
+  #decode(live: LiveSession, data: string | Buffer): void {
     if (this.#live !== live) return
     try {
       const message = typeof data === 'string' ? decodeManagerMessage(data) : undefined
@@ -239,7 +239,7 @@ export class SessionClient {
     }
   }
 
-  #receive(live: Live, message: ManagerMessage): void {
+  #receive(live: LiveSession, message: ManagerMessage): void {
     switch (message.type) {
       case 'session':
         this.#opened(live, message)
@@ -256,7 +256,7 @@ export class SessionClient {
     }
   }
 
-  #opened(live: Live, message: SessionMessage): void {
+  #opened(live: LiveSession, message: SessionMessage): void {
     const isNew = live.sessionId !== message.sessionId
     const isOtherLeader = isNew && live.isOpen
     live.isOpen = true
@@ -273,7 +273,7 @@ export class SessionClient {
     this.#opening.notify()
   }
 
-  #assign(live: Live, message: AssignmentsMessage): void {
+  #assign(live: LiveSession, message: AssignmentsMessage): void {
     if (message.kind === 'incremental' && message.appliesTo !== live.position) {
       // An update was missed. Request the full set of assignments once, and ignore incremental updates until it
       // arrives.
@@ -284,12 +284,12 @@ export class SessionClient {
     this.#listener.onAssignments(message)
   }
 
-  #sendHeartbeat(live: Live): void {
+  #sendHeartbeat(live: LiveSession): void {
     live.connection.send(encodeMessage({ type: 'heartbeat' }))
     this.#expectResponse(live, 'the manager is silent')
   }
 
-  #expectResponse(live: Live, text: string, timeoutMs = responseTimeoutMs): void {
+  #expectResponse(live: LiveSession, text: string, timeoutMs = responseTimeoutMs): void {
     live.cancelTimer()
     live.cancelTimer = this.#env.after(timeoutMs, () => live.close(CloseCode.Silent, text))
   }

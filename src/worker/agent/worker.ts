@@ -354,7 +354,8 @@ export class Worker implements TaskManagerHost {
     const manager = this.#managers.get(task.id)
     if (manager === undefined) return this.#startTask(task)
     manager.update(task)
-    if (!isKnown(manager.status, task.status)) this.#listener.onStatus(task.id, manager.status, false)
+    if (!isStatusKnownToManagers(manager.status, task.status))
+      this.#listener.onStatus(task.id, manager.status, false)
   }
 
   #startTask(task: AssignedTask): void {
@@ -428,7 +429,7 @@ export class Worker implements TaskManagerHost {
 }
 
 /** Whether the managers need no status update: their copy (`theirs`) matches this node's (`own`) or is ahead of it. */
-function isKnown(own: TaskReport, theirs: TaskStatus): boolean {
+function isStatusKnownToManagers(own: TaskReport, theirs: TaskStatus): boolean {
   if (own.state !== theirs.state) return own.state < theirs.state
   const { applied: _applied, ...status } = theirs
   return isDeepStrictEqual(own, status)

@@ -16,7 +16,7 @@ import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import { peerAddress } from '../../model/networks/peer-checks.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import { tunnelDevice } from './addresses.js'
-import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
+import { forgetPendingConnections, isOneOf, resetConnections } from './apply/connections.js'
 import { ContainerMtus } from './apply/container-mtus.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled, routedSubnets } from './apply/host-addresses.js'
@@ -412,7 +412,7 @@ export class KernelDataPath implements DataPath {
       const listAddresses = (endpoint: DataPathEndpoint) =>
         network.ingress ? listMeshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
       const name = getNamespaceName(network.ingress ? gatewayNetworkId : id)
-      await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(listAddresses)))
+      await forgetPendingConnections(this.#kernel, name, isOneOf(behind.flatMap(listAddresses)))
       // Reset only the connections to proxies. A browser would hang on its one connection, while connections to other
       // containers may survive a short fault.
       const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)

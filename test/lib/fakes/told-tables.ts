@@ -1,4 +1,4 @@
-import { changedTables } from '../../../src/worker/agent/network-tables.js'
+import { applyTablesUpdate } from '../../../src/worker/agent/network-tables.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { NetworkSet } from '../../../src/manager/dispatcher/networks/network-set.js'
 import type { NetworkTables } from '../../../src/model/networks/data-path.js'
@@ -28,7 +28,7 @@ export function after(tables: NetworkTables, set: NetworkSet): NetworkTables {
   const changes = set.takeChanges()
   return changes === undefined
     ? tables
-    : changedTables(tables, { type: 'network-tables', appliesTo: 0, ...changes })
+    : applyTablesUpdate(tables, { type: 'network-tables', appliesTo: 0, ...changes })
 }
 
 /** Sorts the tables for comparison, because the order of rows does not matter. */

@@ -26,7 +26,7 @@ export const isTranslated = ({ original, reply }: ConntrackEntry) =>
  * Deletes the conntrack entries of pending TCP handshakes and UDP flows to containers on an unreachable node. Otherwise
  * the client's retries, and later connections from the same port, would go to that node again.
  */
-export async function forgetUnaccepted(
+export async function forgetPendingConnections(
   table: ConnectionTable,
   name: string,
   isGone: AddressTest,

@@ -31,7 +31,7 @@ export async function findUnderlay(
   address: string,
   peer: string | undefined,
 ): Promise<Underlay> {
-  const interfaces = await ask<Interface>(runner, 'addr', 'show')
+  const interfaces = await queryIp<Interface>(runner, 'addr', 'show')
   const owner = interfaces.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
   // If no interface has `address`, this host is behind NAT. Take the source address of the route to the peer, or
   // without a peer, of the route to the NAT's public address. The lookup fails if there is no route.
@@ -39,7 +39,7 @@ export async function findUnderlay(
   const towardsPeer =
     owner !== undefined || target === ''
       ? []
-      : await ask<Route>(runner, 'route', 'get', target).catch(() => [])
+      : await queryIp<Route>(runner, 'route', 'get', target).catch(() => [])
   const leaving = interfaces.find(({ ifname }) => ifname === towardsPeer[0]?.dev)
   return {
     address: owner === undefined ? (towardsPeer[0]?.prefsrc ?? address) : address,
@@ -59,7 +59,7 @@ const minRoutePrefix = 8
 
 /** Lists the subnets to which this host has a route, in any table. Omits default routes and Skep's own devices. */
 export async function hostRoutes(runner: CommandRunner): Promise<readonly HostRoute[]> {
-  const routes = await ask<Route>(runner, 'route', 'show', 'table', 'all', 'type', 'unicast')
+  const routes = await queryIp<Route>(runner, 'route', 'show', 'table', 'all', 'type', 'unicast')
   return routes.flatMap(({ dst, dev: device = '', flags }) => {
     const subnet = parseIpOrSubnet(dst)
     if (subnet === undefined || subnet.prefixLength < minRoutePrefix || device.startsWith('sk')) return []
@@ -81,7 +81,7 @@ export function isIpv6Enabled(): boolean {
   return existsSync(path) && readFileSync(path, 'utf8').trim() === '0'
 }
 
-async function ask<T>(runner: CommandRunner, ...args: readonly string[]): Promise<readonly T[]> {
+async function queryIp<T>(runner: CommandRunner, ...args: readonly string[]): Promise<readonly T[]> {
   const output = await runner.run('ip', ['-j', ...args])
   return output.trim() === '' ? [] : (JSON.parse(output) as readonly T[])
 }

@@ -41,7 +41,7 @@ export class Iptables {
         ...foreign.map((line) => line.replace('-A', '-D')),
         ...missing
           .filter(({ followsEngine }) => followsEngine)
-          .map((rule) => `-I ${rule.chain} ${engineRules(kept, rule.chain) + 1} ${formatRule(rule)}`),
+          .map((rule) => `-I ${rule.chain} ${findLastEngineRule(kept, rule.chain) + 1} ${formatRule(rule)}`),
         ...missing
           .filter(({ followsEngine }) => !followsEngine)
           .map((rule) => `-I ${rule.chain} ${formatRule(rule)}`),
@@ -61,7 +61,7 @@ export class Iptables {
 
   /** Sets the FORWARD policy to DROP, so that the host forwards only packets that a rule accepts. */
   async closeForwarding(family: 4 | 6): Promise<void> {
-    const command = runner[family]
+    const command = commandByFamily[family]
     if ((await this.#read(command)) === undefined) return
     await this.#runner.run(command, ['-w', lockSeconds, '-P', 'FORWARD', 'DROP'])
   }
@@ -69,7 +69,7 @@ export class Iptables {
   async #compare(desired: readonly DesiredIptablesRule[]): Promise<readonly Comparison[]> {
     const compared = await Promise.all(
       ([4, 6] as const).map(async (family) => {
-        const command = runner[family]
+        const command = commandByFamily[family]
         const present = await this.#read(command)
         if (present === undefined) return []
         const ours = [...desired, ...userJumps(present, desired)].filter(
@@ -85,20 +85,21 @@ export class Iptables {
 
   /** Lists the current rules. Returns undefined if the command is unusable, in which case Skep adds no rules. */
   async #read(command: string): Promise<readonly string[] | undefined> {
-    if (command === runner[6]) this.#refused = undefined
+    if (command === commandByFamily[6]) this.#refused = undefined
     try {
       return (await this.#runner.run(command, ['-w', lockSeconds, '-S'])).split('\n')
     } catch (error) {
       if (!(error instanceof CommandError)) throw error
       if (error.isMissing) return undefined
-      if (command === runner[4] || error.exitCode === undefined || error.stderr.includes('lock')) throw error
+      if (command === commandByFamily[4] || error.exitCode === undefined || error.stderr.includes('lock'))
+        throw error
       this.#refused = firstError(error)
       return undefined
     }
   }
 }
 
-const runner = { 4: 'iptables', 6: 'ip6tables' } as const
+const commandByFamily = { 4: 'iptables', 6: 'ip6tables' } as const
 
 /** How long to wait for the iptables lock, which engines and firewalls hold while they change rules. */
 const lockSeconds = '10'
@@ -134,7 +135,7 @@ const userJumps = (
  * Returns the position in a chain, from 1, of the last jump to DOCKER-USER or of Docker's last jump to one of its
  * chains. Returns 0 if there is none.
  */
-const engineRules = (lines: readonly string[], chain: string): number =>
+const findLastEngineRule = (lines: readonly string[], chain: string): number =>
   lines
     .filter((line) => line.startsWith(`-A ${chain} `))
     .findLastIndex((line) => line.includes(isOwn(line) ? ` -j ${userChain}` : ' -j DOCKER')) + 1
@@ -161,7 +162,7 @@ function compare(
   const isInPlace = (rule: DesiredIptablesRule) =>
     present
       .filter((line) => line.startsWith(`-A ${rule.chain} `))
-      .slice(rule.followsEngine ? engineRules(present, rule.chain) : 0)
+      .slice(rule.followsEngine ? findLastEngineRule(present, rule.chain) : 0)
       .includes(formatLine(rule))
   const kept = new Set(desired.filter(isInPlace).map(formatLine))
   return {

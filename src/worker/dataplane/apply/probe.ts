@@ -28,7 +28,7 @@ export type ProbeResult =
   | { readonly facts: HostFacts }
 
 /** The required commands, each with the package that error messages suggest installing. */
-const runner = {
+const requiredCommands = {
   ip: 'iproute2',
   nft: 'nftables',
   nsenter: 'util-linux',
@@ -36,13 +36,13 @@ const runner = {
 
 /** Returns the commands that the data path needs and this host lacks, each with its package. */
 export async function missingCommands(run: CommandRunner): Promise<ReadonlyMap<string, string>> {
-  const names = Object.keys(runner).join(' ')
+  const names = Object.keys(requiredCommands).join(' ')
   const output = await run.run('sh', [
     '-c',
     `for p in ${names}; do command -v $p >/dev/null || echo $p; done`,
   ])
   const missing = new Set(output.split('\n'))
-  return new Map(Object.entries(runner).filter(([name]) => missing.has(name)))
+  return new Map(Object.entries(requiredCommands).filter(([name]) => missing.has(name)))
 }
 
 /** Shell commands that test kernel features. They run in a temporary network namespace. */
@@ -50,16 +50,16 @@ const trials = {
   vxlan: 'ip link add vx0 type vxlan id 1 dstport 4789 nolearning',
   bridge: 'ip link add gw0 type bridge',
   veth: 'ip link add ve0 type veth peer name ve1',
-  nftables: loadRules({ ipv6: false, idleTimeouts: false }),
+  nftables: buildLoadCommand({ ipv6: false, idleTimeouts: false }),
   ipv6: 'ip link set lo up && ip -6 addr add fd00::1/128 dev lo',
-  nftables6: loadRules({ ipv6: true, idleTimeouts: false }),
-  timeouts: loadRules({ ipv6: false, idleTimeouts: true }),
+  nftables6: buildLoadCommand({ ipv6: true, idleTimeouts: false }),
+  timeouts: buildLoadCommand({ ipv6: false, idleTimeouts: true }),
   broadcast: `printf %s 'table ip skep {\n${buildBroadcastRules([{ device: 've0', addresses: ['10.0.0.2'] }])}}\n' | nft -f -`,
   rules: 'ip rule add pref 500 fwmark 1/1 table 5001 protocol 83',
   wireguard: 'ip link add wg0 type wireguard',
 }
 
-function loadRules(features: Parameters<typeof buildSampleRules>[0]): string {
+function buildLoadCommand(features: Parameters<typeof buildSampleRules>[0]): string {
   // Give each test its own nftables table names, because the kernel is slow to replace an existing table.
   const suffix = Object.values(features).join('_')
   const tables = buildSampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
@@ -118,7 +118,7 @@ export async function probeHost(
   const works = (trial: keyof typeof trials) => passed.has(trials[trial])
   const reason = (trial: keyof typeof trials) =>
     lines.find((line) => line.startsWith(`-${trial} `))?.slice(trial.length + 2) ?? 'no reason given'
-  for (const [trial, what] of needed) {
+  for (const [trial, what] of requiredTrials) {
     if (!works(trial)) return { problem: `the kernel of this host lacks ${what}: ${reason(trial)}` }
   }
   const rules = works('ipv6') ? 'nftables6' : 'nftables'
@@ -134,7 +134,7 @@ export async function probeHost(
 }
 
 /** The tests that must pass, each with the feature's name for the error message. */
-const needed = [
+const requiredTrials = [
   ['vxlan', 'VXLAN devices'],
   ['bridge', 'bridges'],
   ['veth', 'veth pairs'],

@@ -24,23 +24,24 @@ export async function freeVxlanId(
   for (const name of listOurNamespaces()) {
     const device = await findDevice(kernel, name, vxlanId)
     if (device === undefined) continue
-    if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)
+    if (inUse.has(name)) throw vxlanIdInUseError(vxlanId, `the network of namespace ${name}`)
     // Delete the device explicitly, because an open socket can keep the namespace alive after `ip netns del`.
     await kernel.deleteLink(name, device)
     await kernel.run('ip', ['netns', 'del', name])
     return
   }
   const onHost = await findDevice(kernel, undefined, vxlanId)
-  if (onHost !== undefined) throw taken(vxlanId, `device ${onHost} of the host`)
+  if (onHost !== undefined) throw vxlanIdInUseError(vxlanId, `device ${onHost} of the host`)
   for (const name of systemFiles.list(dockerDirectory)) {
     const path = `${dockerDirectory}/${name}`
     const device = await findDevice(kernel, path, vxlanId)
-    if (device !== undefined) throw taken(vxlanId, `device ${device} of Docker's swarm mode, in ${path}`)
+    if (device !== undefined)
+      throw vxlanIdInUseError(vxlanId, `device ${device} of Docker's swarm mode, in ${path}`)
   }
-  throw taken(vxlanId, 'a device in another network namespace')
+  throw vxlanIdInUseError(vxlanId, 'a device in another network namespace')
 }
 
-function taken(vxlanId: number, owner: string): SwarmError {
+function vxlanIdInUseError(vxlanId: number, owner: string): SwarmError {
   return wrongState(
     `VXLAN id ${vxlanId} is in use by ${owner}: remove it, or create the network with another id`,
   )

@@ -50,7 +50,7 @@ const portMap = 'com.docker.network.portmap'
 const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
 /** The settings from Docker's `CreateEndpoint` call, which `Join` needs to create the interface. */
-interface Planned extends Pick<
+interface PlannedEndpoint extends Pick<
   LocalEndpoint,
   'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished' | 'isSecondary'
 > {}
@@ -73,7 +73,7 @@ export class NetworkDriver {
   readonly #dataPath: DataPath
   readonly #kernel: Kernel
   readonly #records: NetworkRecords
-  readonly #planned = new Map<string, Planned>()
+  readonly #planned = new Map<string, PlannedEndpoint>()
   /** The networks that are still opening after `CreateNetwork`, by ID. These promises never reject. */
   readonly #openings = new Map<string, Promise<unknown>>()
   /** Serializes the choice of host ports, so that two containers never get the same one. */

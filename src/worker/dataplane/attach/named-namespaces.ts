@@ -110,7 +110,7 @@ export class NamedNamespaces {
     const loopback = { verb: 'bring up', device: 'lo' } as const
     await changeAll(this.#kernel, getTaskNamespaceName(taskId), [
       loopback,
-      ...interfaces.flatMap(configuration),
+      ...interfaces.flatMap(listSetupOperations),
     ])
     for (const { endpoint } of interfaces) {
       await this.#dataPath.attach({ ...endpoint, ...(dnsServers !== undefined && { dnsServers }) })
@@ -192,7 +192,7 @@ function buildEndpoint(taskId: string, networkId: string, cidrs: readonly string
 }
 
 /** Returns the operations that configure an interface inside the namespace. */
-function configuration({ name: device, addresses, routes }: Interface): readonly KernelOperation[] {
+function listSetupOperations({ name: device, addresses, routes }: Interface): readonly KernelOperation[] {
   return [
     { verb: 'bring up', device },
     ...addresses.map((address): KernelOperation => ({

@@ -15,11 +15,11 @@ type Joining = Pick<LocalEndpoint, 'networkId' | 'taskId'>
  */
 export async function awaitTable(env: Env, endpoint: Joining, known: () => Known): Promise<void> {
   const deadlineMs = env.monotonicMs() + timeoutMs
-  while (isExpected(endpoint, known()) && env.monotonicMs() < deadlineMs) await sleep(env, pollEveryMs)
+  while (areRecordsMissing(endpoint, known()) && env.monotonicMs() < deadlineMs) await sleep(env, pollEveryMs)
 }
 
 /** Whether DNS records that the container needs have yet to arrive. */
-function isExpected({ networkId, taskId }: Joining, { tables, announced }: Known): boolean {
+function areRecordsMissing({ networkId, taskId }: Joining, { tables, announced }: Known): boolean {
   // Do not wait if this node has no network state at all. For example, a manager gets none until the user runs `swarm
   // unlock`.
   if (tables === undefined || networkId === gatewayNetworkId) return false

@@ -86,8 +86,8 @@ export class DnsState {
       const old = this.#zones.get(change.networkId)
       this.#zones.set(change.networkId, {
         ...change,
-        endpoints: changedRows(old?.endpoints ?? [], change.endpoints),
-        services: changedRows(old?.services ?? [], change.services),
+        endpoints: applyRowChanges(old?.endpoints ?? [], change.endpoints),
+        services: applyRowChanges(old?.services ?? [], change.services),
       })
     }
     for (const path of sandboxes.removed) this.#sandboxes.delete(path)
@@ -95,7 +95,7 @@ export class DnsState {
   }
 }
 
-function changedRows<T extends { readonly id: string }>(
+function applyRowChanges<T extends { readonly id: string }>(
   rows: readonly T[],
   { put, removed }: RowChanges<T>,
 ): readonly T[] {

@@ -13,7 +13,7 @@ import { Channel } from './channel.js'
 import { emptyDnsConfig, type DnsConfig } from './config.js'
 import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.js'
 
-const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
+const monitorScript = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
 const processName = 'skep-dns'
 const pingEveryMs = 2000
 /**
@@ -51,7 +51,7 @@ export class MonitorProcess {
       name: 'dns',
       description: 'DNS server of Skep for containers',
     })
-    const [command, ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
+    const [command, ...args] = [...scope, process.execPath, ...nodeFlags, monitorScript, configPath]
     this.#child = spawn(command, args, {
       argv0: processName,
       cwd: '/',
@@ -153,7 +153,7 @@ export async function findMonitors(configPath: string): Promise<readonly number[
 }
 
 function isMonitor(commandLine: string, configPath: string): boolean {
-  return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
+  return commandLine.endsWith(`/${basename(monitorScript)}\0${configPath}\0`)
 }
 
 /** Signals a DNS monitor process. Rechecks its command line first, because the PID may have been reused. */

@@ -10,7 +10,7 @@ const intervalMs = 500
 /** A probe times out after this many ticks of `intervalMs`. */
 const timeoutTicks = 2
 /** Number of consecutive failed probes after which a peer is considered unreachable ("silent"). */
-const misses = 3
+const maxMissedProbes = 3
 /** The maximum number of probes to send per tick. If there are more peers, they are probed in turn. */
 const probesPerTick = 100
 
@@ -106,7 +106,7 @@ export class PeerProbes {
 
   #publish(): void {
     const silent = new Set<string>()
-    for (const [id, { missed }] of this.#peers) if (missed >= misses) silent.add(id)
+    for (const [id, { missed }] of this.#peers) if (missed >= maxMissedProbes) silent.add(id)
     if (silent.size === this.#silent.size && [...silent].every((id) => this.#silent.has(id))) return
     const lost = [...silent].filter((id) => !this.#silent.has(id))
     if (lost.length > 0)

@@ -13,7 +13,7 @@ export interface IdleTimeout {
 }
 
 /** By protocol, the conntrack states that an idle timeout applies to. nftables has no timeouts for SCTP. */
-const silentStates = new Map([
+const idleStates = new Map([
   ['tcp', ['established', 'close_wait']],
   ['udp', ['unreplied', 'replied']],
 ])
@@ -24,7 +24,7 @@ export function idleTimeout(
   protocol: string,
   family: 'ip' | 'ip6',
 ): IdleTimeout | undefined {
-  const states = silentStates.get(protocol)
+  const states = idleStates.get(protocol)
   if (idleMs === undefined || states === undefined) return undefined
   const seconds = Math.max(1, Math.ceil(idleMs / 1000))
   return buildIdleTimeout(`sk_idle-${seconds}-${protocol}-${family}`, protocol, family, states, seconds)
@@ -68,7 +68,7 @@ export function buildIdleRules(
   condition?: string,
 ): readonly { readonly object: string; readonly rule: string }[] {
   return addresses.flatMap((address) =>
-    [...silentStates.keys()].flatMap((protocol) => {
+    [...idleStates.keys()].flatMap((protocol) => {
       const family = isIpv6(address) ? 'ip6' : 'ip'
       const timeout = idleTimeout(idleMs, protocol, family)
       if (timeout === undefined) return []

@@ -40,7 +40,7 @@ export function buildMeshRules(
       families.flatMap(({ ip }) => idleTimeout(idleMs, protocol, ip)?.object ?? []),
     )
   return [
-    ...new Set([...timeouts, ...idleTasks(mesh).map(({ object }) => object)]),
+    ...new Set([...timeouts, ...buildTaskIdleRules(mesh).map(({ object }) => object)]),
     nftMap('sk_published', 'inet_proto . inet_service : verdict', [...balancers.keys()]),
     ...balancers.values(),
     ...families.map(({ ip, name, type }) =>
@@ -50,7 +50,7 @@ export function buildMeshRules(
         here.flatMap((target) => target[ip]),
       ),
     ),
-    entriesMap(serves && mesh !== undefined ? mesh.peers : []),
+    buildEntryNodeMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
       // Gives each entry node its own conntrack zone, because the same client address and port may arrive through two
@@ -74,7 +74,7 @@ export function buildMeshRules(
     ]),
     nftChain('sk_pre', [
       'type nat hook prerouting priority -100; policy accept;',
-      ...idleTasks(mesh).map(({ rule }) => rule),
+      ...buildTaskIdleRules(mesh).map(({ rule }) => rule),
       'iifname "skmesh" dnat ip to ip daddr map @sk_here',
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       ...gateway.subnets.map(
@@ -82,14 +82,14 @@ export function buildMeshRules(
           `iifname "${uplinkDevice}" ${getFamily(router).ip} daddr ${router} meta l4proto . th dport vmap @sk_published`,
       ),
     ]),
-    ...(mesh === undefined ? [] : betweenNodes(mesh, gateway)),
+    ...(mesh === undefined ? [] : buildInterNodeChains(mesh, gateway)),
   ].join('')
 }
 
 /**
  * Returns the chains that clamp TCP's segment size to the MTU of `skmesh`, and that hide clients' addresses with SNAT.
  */
-const betweenNodes = ({ link, self, tasks }: Mesh, gateway: Gateway): readonly string[] => [
+const buildInterNodeChains = ({ link, self, tasks }: Mesh, gateway: Gateway): readonly string[] => [
   nftChain('sk_forw', [
     'type filter hook forward priority -1; policy accept;',
     'tcp flags syn / syn,rst oifname "skmesh" tcp option maxseg size set rt mtu',
@@ -137,7 +137,7 @@ const buildBalancer = memoize(
 )
 
 /** Returns the map from each peer's MAC address to the mark of the connections that entered the mesh at that peer. */
-const entriesMap = memoize((peers: readonly MeshPeer[]) =>
+const buildEntryNodeMap = memoize((peers: readonly MeshPeer[]) =>
   nftMap(
     'sk_entries',
     'ether_addr : mark',
@@ -164,7 +164,7 @@ const localTranslations = memoize(({ addresses, gatewayEndpoint }: MeshTask) =>
  * Returns the rules that set conntrack idle timeouts for routing mesh connections to this node's tasks. The node that
  * accepted the client's connection sets its own timeouts, in the nftables chain of the published port.
  */
-function idleTasks(mesh: Mesh | undefined) {
+function buildTaskIdleRules(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
     .filter((task) => isLocalTask(task) && task.idleMs !== undefined)
     .flatMap(({ addresses, idleMs }) => buildIdleRules(idleMs, addresses, 'iifname "skmesh"'))

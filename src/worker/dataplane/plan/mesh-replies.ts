@@ -28,7 +28,7 @@ const beforeTree = 39_999
  * The first `ip rule` priority of each level in the rule tree (see `entryMark`). Each level matches 4 more bits of the
  * 16-bit node index. The key is the number of bits left to match, so 16 is the root.
  */
-const groups = new Map([
+const levelPriorities = new Map([
   [16, 40_000],
   [12, 40_100],
   [8, 41_000],
@@ -88,4 +88,5 @@ function ruleTree(indexes: readonly number[]): readonly Rule[] {
   ]
 }
 
-const groupPriority = (index: number, bits: number) => (groups.get(bits) ?? 0) + Math.floor(index / 2 ** bits)
+const groupPriority = (index: number, bits: number) =>
+  (levelPriorities.get(bits) ?? 0) + Math.floor(index / 2 ** bits)

@@ -34,7 +34,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
   const remote = remoteEndpoints(input)
-  const between = betweenNodes(input, remote, usable)
+  const between = planVxlan(input, remote, usable)
   const { nftables, udpDestinations } = buildOverlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
   const filters = [
@@ -145,7 +145,7 @@ export const routing6 = {
 }
 
 /** Returns the VXLAN device, and the entries that route through it to containers on other nodes. */
-function betweenNodes(
+function planVxlan(
   input: OverlayInput,
   remote: readonly RemoteEndpoint[],
   usable: (address: string) => boolean,

@@ -73,7 +73,10 @@ const buildChains = memoize((first: PortRules, ...others: readonly PortRules[]) 
  * Returns an nftables expression that matches packets sent to the host addresses on which a port is reserved. Returns
  * undefined if none of those addresses belongs to the given IP family.
  */
-function reaches({ ip, nfproto, is }: Family, reserved: ReservedAddresses): string | undefined {
+function matchReservedAddresses(
+  { ip, nfproto, is }: Family,
+  reserved: ReservedAddresses,
+): string | undefined {
   if (reserved.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = reserved.filter(is)
   return addresses.length === 0 ? undefined : `${ip} daddr { ${addresses.join(', ')} }`
@@ -86,9 +89,9 @@ function translations(
   hasTimeouts: boolean,
 ): readonly string[] {
   const { protocol, at, limits = [], targetPort, targets } = port
-  const drops = [at, ...limits].flatMap((list) => onlyThrough(list, gateway))
+  const drops = [at, ...limits].flatMap((list) => buildInterfaceFilter(list, gateway))
   return families.flatMap((family) => {
-    const condition = reaches(family, reserved)
+    const condition = matchReservedAddresses(family, reserved)
     if (condition === undefined) return []
     const address = targets.find(family.is)
     const timeout = chooseTimeout(port, family.ip, hasTimeouts)
@@ -110,7 +113,7 @@ function translations(
  * other interfaces. Matching on the destination address is not enough, because Linux accepts packets for any local
  * address on any interface. The host and its containers can still connect.
  */
-function onlyThrough(publishAddrs: readonly string[], { device }: Gateway): readonly string[] {
+function buildInterfaceFilter(publishAddrs: readonly string[], { device }: Gateway): readonly string[] {
   if (publishAddrs.length === 0 || !publishAddrs.every(isInterfaceName)) return []
   const names = new Set([device, ...publishAddrs].map((name) => `"${name}"`))
   return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
@@ -122,7 +125,7 @@ function onlyThrough(publishAddrs: readonly string[], { device }: Gateway): read
  */
 function refusals({ protocol, targets }: PublishedPort, reserved: ReservedAddresses): readonly string[] {
   return families.flatMap((family) => {
-    const condition = reaches(family, reserved)
+    const condition = matchReservedAddresses(family, reserved)
     if (condition === undefined || targets.length > 0) return []
     return [`${condition} meta l4proto ${protocol} reject${protocol === 'tcp' ? ' with tcp reset' : ''}`]
   })

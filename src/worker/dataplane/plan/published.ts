@@ -149,13 +149,13 @@ export function listIngressPorts(input: PublishedInput): readonly PublishedPort[
     if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined))
       return ports
     return ports.map((port) => {
-      const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
-      const ownPorts = takers.flatMap((endpoint) =>
-        listAddresses([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
+      const publishingTasks = endpoints.filter((endpoint) => isPort(findTargetPort(endpoint, port)))
+      const ownPorts = publishingTasks.flatMap((endpoint) =>
+        listAddresses([endpoint]).map((address) => [address, findTargetPort(endpoint, port)] as const),
       )
       return {
-        ...narrowPort(port, service, takers, input.userRules),
-        targets: listAddresses(takers),
+        ...narrowPort(port, service, publishingTasks, input.userRules),
+        targets: listAddresses(publishingTasks),
         ownPorts: new Map(ownPorts),
       }
     })
@@ -180,7 +180,7 @@ function narrowPort(
     // Check a task without options of its own too. Its target port may differ, and `skep.publish-addr` can depend on
     // that.
     const own: PublishOptions = endpoint.publishOptions ?? service.options
-    const at = findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)
+    const at = findAddresses(own.publishAddr)(port.port, findTargetPort(endpoint, port), port.protocol)
     places.push(publishedAt(port, at, userRules))
     // Hide the client only if every task asks for that. A server with an allow list may trust the nodes' addresses.
     if (own.ingress !== 'snat') hidesClient = false
@@ -198,7 +198,7 @@ const findAddresses = memoize(publishAddrsOfPorts)
  * Returns the container port to which a published port leads in this task, or 0 if the task's release does not publish
  * that port.
  */
-function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
+function findTargetPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
   if (ports === undefined) return targetPort
   const candidates = indexPorts(ports).get(port) ?? []
   return candidates.find(({ Protocol }) => parseProtocol(Protocol) === protocol)?.TargetPort ?? 0

@@ -52,7 +52,7 @@ export async function reserve(
   const socket = protocol === 'udp' ? createSocket('udp4') : createServer(hangUp)
   if (socket instanceof Server) socket.listen({ host: address, port })
   else socket.bind({ address, port, exclusive: true })
-  await listening(env, socket, port)
+  await awaitListening(env, socket, port)
   return { close: () => socket.close() }
 }
 
@@ -75,7 +75,7 @@ function hangUp(client: Socket): void {
   client.on('error', () => client.destroy()).destroySoon()
 }
 
-async function listening(env: Env, socket: Server | UdpSocket, port: number): Promise<void> {
+async function awaitListening(env: Env, socket: Server | UdpSocket, port: number): Promise<void> {
   try {
     await once(socket, 'listening')
   } catch (error) {
@@ -104,7 +104,7 @@ async function forwardTcp(env: Env, { address, port, to }: Forwarding): Promise<
   })
   server.maxConnections = maxClients
   server.listen({ host: address, port, ipv6Only: isIpv6(address) })
-  await listening(env, server, port)
+  await awaitListening(env, server, port)
   return { port: (server.address() as AddressInfo).port, close: () => server.close() }
 }
 
@@ -120,9 +120,9 @@ async function forwardUdp(env: Env, { address, port, to }: Forwarding): Promise<
     type: isIpv6(address) ? 'udp6' : 'udp4',
     ipv6Only: isIpv6(address),
   })
-  const clients = new Map<string, Forwarded>()
+  const clients = new Map<string, UdpSession>()
   server.bind({ address, port, exclusive: true })
-  await listening(env, server, port)
+  await awaitListening(env, server, port)
   server.on('message', (message, client) => {
     // Ignore datagrams from source port 0, because replying to that port would throw.
     if (client.port === 0) return
@@ -130,7 +130,7 @@ async function forwardUdp(env: Env, { address, port, to }: Forwarding): Promise<
     let forwarded = clients.get(key)
     if (forwarded === undefined) {
       if (clients.size >= maxClients) clients.values().next().value?.end()
-      forwarded = new Forwarded(
+      forwarded = new UdpSession(
         env,
         to,
         (response) => server.send(response, client.port, client.address),
@@ -150,7 +150,7 @@ async function forwardUdp(env: Env, { address, port, to }: Forwarding): Promise<
 }
 
 /** Forwards the datagrams of one UDP client, and the responses to them. */
-class Forwarded {
+class UdpSession {
   readonly #env: Env
   readonly #socket: UdpSocket
   readonly #connected: Promise<unknown>

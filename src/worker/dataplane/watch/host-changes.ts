@@ -10,7 +10,7 @@ import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 const isOfContainer = (link: LinkEvent) => /^(veth|skc)/.test(link.name) || isOurHostDevice(link)
 
 /** Whether a link event affects how the host reaches other nodes. New links are ignored until they get an address. */
-export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
+export function changesUnderlay(link: LinkEvent, before: LinkEvent | undefined): boolean {
   // The gateway namespace has created its link to the host, whose end now needs its addresses.
   if (before === undefined) return link.mac === hostMac
   if (isOfContainer(link)) return false

@@ -9,7 +9,7 @@ import { listLinks } from '../netlink/requests.js'
 import { decodeLinkEvent, decodeRouteEvent, routeGroups, type LinkEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
-import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
+import { changesFirewall, changesIptables, changesUnderlay, HostRouting } from './host-changes.js'
 import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
 /** What a kernel notification concerns: state that Skep manages (`own`), the host's iptables, or its other settings. */
@@ -175,7 +175,7 @@ export class NamespaceWatch {
       if (event.isDeleted) this.#links.delete(event.index)
       else this.#addLink(event)
       this.#entries.addLink(event, before)
-      if (this.#isHost && changesUplink(event, before)) this.#onChange('host')
+      if (this.#isHost && changesUnderlay(event, before)) this.#onChange('host')
     } else {
       this.#entries.add(event)
       const { device } = event.entry

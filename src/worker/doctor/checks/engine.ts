@@ -5,7 +5,7 @@ import { fail, affecting, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
 /** Wraps a check so that it is skipped if the engine does not respond. */
-const ofInfo =
+const ifEngineResponds =
   (judge: (info: EngineInfo, engine: EngineState) => Verdict) =>
   (engine: EngineState): Verdict | readonly Verdict[] =>
     'problem' in engine.response ? [] : judge(engine.response, engine)
@@ -35,7 +35,7 @@ export const engineChecks = [
   check(
     'cgroups',
     'engine',
-    ofInfo(({ CgroupVersion = '1', CgroupDriver = '', MemoryLimit, CpuCfsQuota }) => {
+    ifEngineResponds(({ CgroupVersion = '1', CgroupDriver = '', MemoryLimit, CpuCfsQuota }) => {
       const measured = `version ${CgroupVersion}, driver ${CgroupDriver}`
       const missing: string[] = []
       if (MemoryLimit === false) missing.push('memory')

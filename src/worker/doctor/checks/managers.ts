@@ -19,7 +19,7 @@ const lateRenewal = 0.85
 const lagWarnEntries = 1000
 
 /** Wraps a check so that it sees only the reachable managers, and is skipped if there are none. */
-const ofReachable =
+const forReachableManagers =
   (judge: (links: readonly ManagerLink[]) => Verdict | readonly Verdict[]) =>
   (links: readonly ManagerLink[]): Verdict | readonly Verdict[] => {
     const reachable = links.filter(({ error }) => error === undefined)
@@ -51,7 +51,7 @@ export const managerChecks = [
   check(
     'path MTU',
     'managers',
-    ofReachable((links) => {
+    forReachableManagers((links) => {
       const narrow = links.filter(({ largestPacket, mtu }) => largestPacket < mtu)
       return narrow.length === 0
         ? ok(`packets of ${Math.min(...links.map(({ mtu }) => mtu))} bytes arrive`)
@@ -66,7 +66,7 @@ export const managerChecks = [
   check(
     'clock',
     'managers',
-    ofReachable((links) => {
+    forReachableManagers((links) => {
       const clocks = links.flatMap(({ addr, aheadMs }) => (aheadMs === undefined ? [] : [{ addr, aheadMs }]))
       const [worst] = clocks.toSorted((a, b) => Math.abs(b.aheadMs) - Math.abs(a.aheadMs))
       if (worst === undefined) return []

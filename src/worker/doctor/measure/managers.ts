@@ -19,19 +19,19 @@ const timeoutMs = 2000
  * TLS, which fails if large packets are lost.
  */
 export async function managerLink(env: Env, addr: string, address: Address): Promise<ManagerLink> {
-  const nowhere = { addr, largestPacket: 0, mtu: 0, device: '' }
+  const unreachableLink = { addr, largestPacket: 0, mtu: 0, device: '' }
   try {
     const device = findDevice(await localAddress(env, address))
     const mtu = await readMtu(device)
     const link = { addr, device, mtu }
-    if (await arrives(env, address, mtu)) {
-      return { ...link, largestPacket: mtu, aheadMs: await askTime(env, address) }
+    if (await doesPacketArrive(env, address, mtu)) {
+      return { ...link, largestPacket: mtu, aheadMs: await measureClockOffset(env, address) }
     }
     const sizes = smallerSizes.filter((size) => size < mtu)
-    const arrived = await Promise.all(sizes.map((size) => arrives(env, address, size)))
+    const arrived = await Promise.all(sizes.map((size) => doesPacketArrive(env, address, size)))
     return { ...link, largestPacket: Math.max(0, ...sizes.filter((_, at) => arrived[at])) }
   } catch (error) {
-    return { ...nowhere, error: getErrorCode(error) }
+    return { ...unreachableLink, error: getErrorCode(error) }
   }
 }
 
@@ -53,7 +53,7 @@ function localAddress(env: Env, { host, port }: Address): Promise<string> {
  * Measures how far the manager's clock is ahead, from the `Date` header of a response. Does not verify the certificate,
  * because a node with a wrong clock would reject it.
  */
-function askTime(env: Env, { host, port }: Address): Promise<number> {
+function measureClockOffset(env: Env, { host, port }: Address): Promise<number> {
   return new Promise((resolve, reject) => {
     const sentMs = env.nowMs()
     const outgoing = request(
@@ -85,7 +85,7 @@ const headerBytes = { IPv4: 52, IPv6: 72 }
  * Whether a packet of this size reaches the manager. The data is not valid TLS, so the manager closes the connection,
  * which proves that the packet arrived.
  */
-function arrives(env: Env, { host, port }: Address, size: number): Promise<boolean> {
+function doesPacketArrive(env: Env, { host, port }: Address, size: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket: Socket = connect({ host, port, noDelay: true })
     const end = (hasArrived: boolean) => {

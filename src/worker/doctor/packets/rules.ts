@@ -14,7 +14,7 @@ export interface DroppingRule {
 }
 
 /** Describes a rule of nftables. If iptables has written it, this uses the syntax of iptables. */
-export async function nftablesRule(
+export async function findNftablesRule(
   runner: CommandRunner,
   { family, table, chain, handle }: NonNullable<PacketPath['drop']>,
 ): Promise<DroppingRule> {
@@ -60,7 +60,7 @@ export async function nftablesRule(
  * @param before the output of `iptables-legacy-save -c` before the packet was sent.
  * @param bytes the packet's size. It distinguishes the rule from those that have dropped other packets meanwhile.
  */
-export function legacyRule(
+export function findLegacyRule(
   before: string,
   after: string,
   { hook, bytes }: { readonly hook: Hook; readonly bytes: number },

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
 import { hooks, decodePacketPaths, lastChain, type Header, type Hook } from './packet-paths.js'
-import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
+import { findLegacyRule, findNftablesRule, type DroppingRule } from './rules.js'
 
 /** The last place on this host at which a probe or its reply was seen. */
 export interface PacketEnd extends Header {
@@ -76,9 +76,9 @@ export async function withTrace<T>(
     packetPath ??= paths.at(-1)
     if (packetPath === undefined) return undefined
     const { hook, header, drop, hasPassed, chains } = packetPath
-    const legacy = hasPassed ? undefined : legacyRule(before, await saveLegacy(), { hook, ...header })
+    const legacy = hasPassed ? undefined : findLegacyRule(before, await saveLegacy(), { hook, ...header })
     let rule: DroppingRule | undefined
-    if (drop !== undefined) rule = await nftablesRule(runner, drop)
+    if (drop !== undefined) rule = await findNftablesRule(runner, drop)
     else if (legacy !== undefined) rule = { command: 'iptables-legacy', ...legacy }
     const input = names.get(packetPath.input) ?? ''
     const output = names.get(packetPath.output) ?? ''

@@ -4,7 +4,7 @@ import type { Logger } from '../../../env/log.js'
 import { ownValue } from '../../../env/own.js'
 
 /** The log file is truncated when it exceeds this size, after all of it has been forwarded. */
-const longestBytes = 8 << 20
+const maxLogFileBytes = 8 << 20
 const keptLines = 20
 
 /**
@@ -51,7 +51,7 @@ export class EngineLog {
       this.#partial = Buffer.from(lines.pop() ?? '')
       for (const line of lines.filter((text) => text !== '')) this.#pass(line)
     }
-    if (this.#position > longestBytes) {
+    if (this.#position > maxLogFileBytes) {
       ftruncateSync(this.#fd)
       this.#position = 0
     }

@@ -13,7 +13,7 @@ import { EngineLog } from './engine-log.js'
 import type { EngineHost } from './supervisor.js'
 
 /** The content of `engine.json`, through which a restarted skepd finds the dockerd that is still running. */
-const Record = Type.Object({
+const EngineRecordSchema = Type.Object({
   pid: Type.Integer({ minimum: 1 }),
   metricsPort: Type.Optional(Type.Integer()),
   command: Type.Object({
@@ -58,10 +58,10 @@ export class SystemEngineHost implements EngineHost {
     this.#log = new EngineLog(env.log, join(settings.directory, 'engine.log'))
   }
 
-  running(): Static<typeof Record> | undefined {
+  running(): Static<typeof EngineRecordSchema> | undefined {
     // If `engine.json` is missing or was only partly written, assume that no engine is running.
     const record = tryParseJson(systemFiles.read(this.#recordPath) ?? '')
-    return Check(Record, record) && this.isAlive(record.pid) ? record : undefined
+    return Check(EngineRecordSchema, record) && this.isAlive(record.pid) ? record : undefined
   }
 
   /** Returns the running engine's metrics page, or undefined if it has none or does not respond. */

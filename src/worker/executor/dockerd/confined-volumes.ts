@@ -30,7 +30,9 @@ export async function checkConfinedVolumes(
     if (Type !== 'volume' || name === '' || !isPlainVolume({ Driver: driver || 'local', Options })) continue
     const volume = await api.inspectVolume(name, signal).catch(ignoring('NotFound'))
     if (volume === undefined) continue
-    const fault = isNamedAfter(stack, name) ? faultOfOwn(volume, stack) : faultOfGranted(volume, ReadOnly)
+    const fault = isNamedAfter(stack, name)
+      ? findOwnVolumeFault(volume, stack)
+      : findGrantedVolumeFault(volume, ReadOnly)
     if (fault === undefined) continue
     throw new TaskError(
       `volume ${name} exists on this node ${fault}, so a deployer's service may not mount it: choose another name`,
@@ -39,7 +41,7 @@ export async function checkConfinedVolumes(
 }
 
 /** Checks a volume that is named after the deployer's stack. Returns why the task may not mount it, or undefined. */
-function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
+function findOwnVolumeFault(volume: EngineVolume, stack: string): string | undefined {
   const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.[composeProjectLabel] ?? stack
   if (owner !== stack) return 'for another stack'
   return isPlainVolume(volume) ? undefined : 'with a driver or options'
@@ -49,7 +51,7 @@ function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
  * Checks a volume that an administrator has granted to a deployer. It may be on a file server or use a plugin, but must
  * not be a host directory in which the deployer could plant symbolic links.
  */
-function faultOfGranted(volume: EngineVolume, isReadOnly = false): string | undefined {
+function findGrantedVolumeFault(volume: EngineVolume, isReadOnly = false): string | undefined {
   const isHostDirectory = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
   return isHostDirectory && !isReadOnly ? 'as a writable directory of the host' : undefined
 }

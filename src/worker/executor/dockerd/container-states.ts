@@ -13,9 +13,11 @@ export const isCreated = ({ State }: ContainerInspect): boolean =>
   State.Status === 'created' || State.Status === 'configured' || State.Status === 'initialized'
 
 /** True once the container has stopped and its exit code is final. Transitional states show exit code 0. */
-export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running && !isInBetween(State.Status)
+export const hasEnded = ({ State }: ContainerInspect): boolean =>
+  !State.Running && !isTransitionalStatus(State.Status)
 
-export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)
+export const isTransitionalStatus = (status: string): boolean =>
+  ['removing', 'stopping', 'stopped'].includes(status)
 
 /**
  * True if Docker reports the container as unhealthy although too few checks have failed. Docker does that after a

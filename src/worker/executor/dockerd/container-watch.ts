@@ -6,7 +6,7 @@ import { TaskError } from '../interface.js'
 import { exitError, DestroyedError } from '../task-errors.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { ContainerEvents, ContainerListener } from './container-events.js'
-import { hasEnded, isHealthUnknown, isInBetween } from './container-states.js'
+import { hasEnded, isHealthUnknown, isTransitionalStatus } from './container-states.js'
 import { isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
@@ -21,7 +21,7 @@ const maxSkippedPolls = 9
 const losslessEvents = 512
 const engineRetryMs = 500
 /** The polling interval while the container is in a transitional state, whose end may cause no event. */
-const inBetweenMs = 1000
+const transitionalPollMs = 1000
 
 interface WatchHost {
   readonly env: Env
@@ -92,7 +92,8 @@ export class ContainerWatch {
           const container = await this.#inspect(signal)
           if (!hasEnded(container)) this.#ranAtBreaks = breaks
           else this.#sawEnd ||= this.#ranAtBreaks === this.#host.events.breaks
-          if (isInBetween(container.State.Status) || isHealthUnknown(container)) waitMs = inBetweenMs
+          if (isTransitionalStatus(container.State.Status) || isHealthUnknown(container))
+            waitMs = transitionalPollMs
           if (done(container)) return container
           if (off === undefined) {
             off = this.#listen(container.Id, onChange)

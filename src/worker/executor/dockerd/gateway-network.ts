@@ -244,7 +244,7 @@ const dockerPools = [
  * @param ofHost the subnets to which the host has a route.
  * @throws {SwarmError} FailedPrecondition if no subnet is free.
  */
-export function namespaceGateway(
+export function choosePodmanGatewaySettings(
   networks: readonly NetworkSummary[],
   ofHost: readonly string[],
 ): GatewaySettings {
@@ -262,7 +262,7 @@ export function namespaceGateway(
 }
 
 /** The flag of a listening socket in `/proc/net/unix` (`__SO_ACCEPTCON`). */
-const listening = 0x10000
+const listeningSocketFlag = 0x10000
 
 /**
  * True if the process that listens on this unix socket is in our network namespace. This works because /proc lists only
@@ -275,7 +275,7 @@ export async function listensHere(socketPath: string): Promise<boolean> {
     .split('\n')
     .map((line) => line.split(/\s+/))
   for (const [, , , flags = '', , , , path = ''] of lines) {
-    if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
+    if ((parseInt(flags, 16) & listeningSocketFlag) === 0 || !path.startsWith('/')) continue
     if (path === realPath || (await realpath(path).catch(() => path)) === realPath) return true
   }
   return false

@@ -72,7 +72,7 @@ const longLines = {
  * The numbers of bytes by which a part can exceed `partBytes`. If the split falls inside a UTF-8 character, Docker
  * replaces each of its bytes with U+FFFD, which takes three bytes.
  */
-const growths = [0, 2, 4, 6, 8, 10, 12]
+const extraPartBytes = [0, 2, 4, 6, 8, 10, 12]
 const newline = 10
 const space = 32
 
@@ -96,8 +96,12 @@ async function* terminalMessages(
       const isSplitAfter = (growth: number) =>
         (lineEnd === 0 || minEnd + growth < lineEnd) &&
         heads.isHead(rest.subarray(minEnd + growth), timeBytes)
-      const growth = growths.find(isSplitAfter)
-      if (!isComplete && growth === undefined && rest.length < minEnd + Math.max(...growths) + timeBytes)
+      const growth = extraPartBytes.find(isSplitAfter)
+      if (
+        !isComplete &&
+        growth === undefined &&
+        rest.length < minEnd + Math.max(...extraPartBytes) + timeBytes
+      )
         break
       const partEnd = minEnd + (growth ?? 0)
       const end = lineEnd > 0 ? Math.min(lineEnd, partEnd) : partEnd

@@ -21,7 +21,7 @@ import type { EngineApi } from '../../engine/api.js'
 import type { Attacher } from './attacher.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { isUnavailable } from './engine-errors.js'
-import { namespaceGateway } from './gateway-network.js'
+import { choosePodmanGatewaySettings } from './gateway-network.js'
 import { EngineNetworks } from './networks.js'
 
 const rootlessProblem =
@@ -54,7 +54,7 @@ export class TaskNamespaces implements Attacher {
   }
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
-    if (!isAttached(task)) return {}
+    if (!needsNamespace(task)) return {}
     if (await this.#isRootlessEngine(signal)) return this.#onNode.plan(task, signal)
     const [local] = task.networks.filter(isNodeLocal)
     if (local !== undefined)
@@ -83,7 +83,7 @@ export class TaskNamespaces implements Attacher {
 
   /** Prepares the container's networking. Sets up the namespace again, in case the host rebooted since its creation. */
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
-    if (!isAttached(task)) return
+    if (!needsNamespace(task)) return
     // The container uses the engine's own networks instead of our namespace if it was created by rootless Podman, or
     // while this node had no overlay networking.
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
@@ -118,14 +118,15 @@ export class TaskNamespaces implements Attacher {
     try {
       const containers = await this.#api.listContainers()
       const running = containers.filter(({ State = '' }) => !finishedStates.has(State))
-      const ofTasks = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
-      const unused = this.#namespaces.taskIds().filter((id) => !ofTasks.has(id))
+      const liveTaskIds = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
+      const unused = this.#namespaces.taskIds().filter((id) => !liveTaskIds.has(id))
       if (unused.length === 0) return
-      const ofUsers = await this.#listNamespaces(
+      const standaloneNamespaces = await this.#listNamespaces(
         containers.filter(({ Labels, State = '' }) => !Labels?.[taskIdLabel] && activeStates.has(State)),
       )
       for (const id of unused) {
-        if (!ofUsers.has(namespacePath(id)) && !this.#planned.has(id)) await this.#namespaces.remove(id)
+        if (!standaloneNamespaces.has(namespacePath(id)) && !this.#planned.has(id))
+          await this.#namespaces.remove(id)
       }
     } catch (error) {
       this.#env.log.warn({ err: error }, 'cannot remove unused network namespaces; retrying later')
@@ -175,7 +176,7 @@ export class TaskNamespaces implements Attacher {
   async #gatewaySettings(): Promise<GatewaySettings> {
     if (this.#dataPath.gateway !== undefined) return this.#dataPath.gateway.settings
     const routed = (await hostRoutes(hostKernel)).map(({ subnet }) => formatIpSubnet(subnet))
-    return namespaceGateway(await this.#api.listNetworks(), routed)
+    return choosePodmanGatewaySettings(await this.#api.listNetworks(), routed)
   }
 
   #isRootlessEngine(signal: AbortSignal): Promise<boolean> {
@@ -215,7 +216,8 @@ export class TaskNamespaces implements Attacher {
   }
 }
 
-const isAttached = (task: AssignedTask): boolean => listOverlayNetworks(task).length > 0 || isPublished(task)
+const needsNamespace = (task: AssignedTask): boolean =>
+  listOverlayNetworks(task).length > 0 || isPublished(task)
 
 function desiredPort({
   Protocol = 'tcp',

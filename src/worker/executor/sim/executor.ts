@@ -10,7 +10,7 @@ import { SimController } from './controller.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
 /** The resources that `SimMeter` assumes for a task without reservations or limits. */
-const defaults = { NanoCPUs: 2e7, MemoryBytes: 32 * 2 ** 20 }
+const defaultResources = { NanoCPUs: 2e7, MemoryBytes: 32 * 2 ** 20 }
 const disk = { freeBytes: 80 * 2 ** 30, totalBytes: 100 * 2 ** 30, freeInodes: 0, totalInodes: 0 }
 
 const plugins = [
@@ -120,7 +120,8 @@ export class SimMeter implements Meter {
     const counters = new Map<string, Counters>()
     for (const { task } of tasks) {
       const { Reservations, Limits } = task.spec.Resources ?? {}
-      const half = (key: keyof typeof defaults) => (Reservations?.[key] || Limits?.[key] || defaults[key]) / 2
+      const half = (key: keyof typeof defaultResources) =>
+        (Reservations?.[key] || Limits?.[key] || defaultResources[key]) / 2
       const cpuSeconds = (seconds * half('NanoCPUs')) / 1e9
       const memoryBytes = Math.floor(half('MemoryBytes'))
       const before = this.#last?.tasks.get(task.id)?.cpuSeconds ?? 0

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulatedNetwork, type NetworkConsumer } from '../../../../src/worker/agent/index.js'
-import { boundedDescription, changedTables } from '../../../../src/worker/agent/network-tables.js'
+import { boundedDescription, applyTablesUpdate } from '../../../../src/worker/agent/network-tables.js'
 import { sleep } from '../../../../src/env/env.js'
 import type {
   DataPathDescription,
@@ -236,13 +236,13 @@ test('a message changes only the rows that it lists', () => {
   } as const
   const none: NetworkTables = { nodeId: 'n1', port: 0, nodes: new Map(), networks: new Map() }
   const other = { ...complete(1).networks[0], id: 'other', network: { ...network, id: 'other' } }
-  const first = changedTables(none, {
+  const first = applyTablesUpdate(none, {
     ...complete(1, 'a', 'b'),
     nodes: [node('n1'), node('n2')],
     networks: [...complete(1, 'a', 'b').networks, { ...other, endpoints: [], services: [], removed: [] }],
   })
   assert.deepEqual([first.nodeId, first.port, [...first.nodes.keys()]], ['n1', 4789, ['n1', 'n2']])
-  const second = changedTables(first, {
+  const second = applyTablesUpdate(first, {
     ...change(1, 2, ['c'], ['a', 'unknown']),
     removedNodes: ['n2'],
     removedNetworks: ['other'],
@@ -250,7 +250,7 @@ test('a message changes only the rows that it lists', () => {
   assert.deepEqual([...(second.networks.get('net')?.endpoints.keys() ?? [])], ['b', 'c'])
   assert.deepEqual([[...second.nodes.keys()], [...second.networks.keys()]], [['n1'], ['net']])
   assert.equal(second.networks.get('net')?.network, network)
-  const third = changedTables(second, {
+  const third = applyTablesUpdate(second, {
     ...change(2, 3, []),
     networks: [
       { id: 'net', endpoints: [], services: [service], removed: ['unknown'] },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   forgetConnections,
-  forgetUnaccepted,
+  forgetPendingConnections,
   isOneOf,
   resetConnections,
 } from '../../../../src/worker/dataplane/apply/connections.js'
@@ -38,7 +38,7 @@ test('an unreachable container keeps the connections that it has accepted', asyn
   const kernel = tracking(
     ...(['ESTABLISHED', 'SYN_SENT', 'udp'] as const).map((kind) => aConnection(kind, '10.0.0.1')),
   )
-  await forgetUnaccepted(kernel, 'sk-a', isOneOf(['10.0.0.1']))
+  await forgetPendingConnections(kernel, 'sk-a', isOneOf(['10.0.0.1']))
   assert.deepEqual(deletedIn(kernel), ['SYN_SENT 10.0.0.1:80', 'udp 10.0.0.1:80'])
 })
 

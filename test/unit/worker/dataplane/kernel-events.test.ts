@@ -14,7 +14,7 @@ import { EntryChanges } from '../../../../src/worker/dataplane/watch/entry-chang
 import {
   changesFirewall,
   changesIptables,
-  changesUplink,
+  changesUnderlay,
   HostRouting,
 } from '../../../../src/worker/dataplane/watch/host-changes.js'
 import { decodeNftEvent, TransactionCounter } from '../../../../src/worker/dataplane/watch/nft-events.js'
@@ -218,15 +218,15 @@ test("only changes of the host's own links, addresses and routes concern its rou
   const eth0 = link({ name: 'eth0' })
   const changed = [{}, { isRunning: false }, { name: 'eth1' }, { mtu: 9000 }, { isUp: false }]
   assert.deepEqual(
-    changed.map((fields) => changesUplink({ ...eth0, ...fields }, eth0)),
+    changed.map((fields) => changesUnderlay({ ...eth0, ...fields }, eth0)),
     [false, false, true, true, true],
   )
-  assert.ok(changesUplink(eth0, { ...eth0, isRunning: false }))
-  assert.ok(!changesUplink(eth0, undefined))
-  assert.ok(changesUplink(link({ name: 'myveth' }), eth0))
-  for (const name of ['veth1', 'skc1', 'skwg1']) assert.ok(!changesUplink(link({ name }), eth0))
+  assert.ok(changesUnderlay(eth0, { ...eth0, isRunning: false }))
+  assert.ok(!changesUnderlay(eth0, undefined))
+  assert.ok(changesUnderlay(link({ name: 'myveth' }), eth0))
+  for (const name of ['veth1', 'skc1', 'skwg1']) assert.ok(!changesUnderlay(link({ name }), eth0))
   const gateway = link({ mac: hostMac })
-  assert.deepEqual([changesUplink(gateway, undefined), changesUplink(gateway, eth0)], [true, false])
+  assert.deepEqual([changesUnderlay(gateway, undefined), changesUnderlay(gateway, eth0)], [true, false])
 
   const routing = new HostRouting()
   const steps = [

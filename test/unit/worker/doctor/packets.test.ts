@@ -4,7 +4,7 @@ import type { DataPathFault, DataPathNode } from '../../../../src/model/networks
 import { FaultWatch } from '../../../../src/worker/doctor/packets/network-examiner.js'
 import { buildNodeProbes } from '../../../../src/worker/doctor/packets/plan.js'
 import type { ProbeGoal, PathProbeResult } from '../../../../src/worker/doctor/packets/probe.js'
-import { legacyRule } from '../../../../src/worker/doctor/packets/rules.js'
+import { findLegacyRule } from '../../../../src/worker/doctor/packets/rules.js'
 import type { PacketEnd } from '../../../../src/worker/doctor/packets/tracer.js'
 import { toVerdict } from '../../../../src/worker/doctor/packets/verdicts.js'
 import { endpoint, networkTable, networkTables } from '../../../lib/fakes/network-tables.js'
@@ -75,8 +75,11 @@ test('the counters of iptables-legacy name the rule that has counted the probe, 
   const saved = (scans: number, policy: number) =>
     `*filter\n[1:${scans}] -A INPUT -p tcp -j DROP\n:FORWARD DROP [1:${policy}]\n:INPUT DROP [1:${policy}]\nCOMMIT`
   const probe = { hook: 'input', bytes: 114 } as const
-  assert.deepEqual(legacyRule(saved(0, 7), saved(120, 7 + 228), probe), { table: 'filter', chain: 'INPUT' })
-  assert.equal(legacyRule(saved(0, 7), saved(60, 7), probe), undefined)
+  assert.deepEqual(findLegacyRule(saved(0, 7), saved(120, 7 + 228), probe), {
+    table: 'filter',
+    chain: 'INPUT',
+  })
+  assert.equal(findLegacyRule(saved(0, 7), saved(60, 7), probe), undefined)
 })
 
 test('each node watches those that follow it, in the mesh and in an encrypted network', () => {

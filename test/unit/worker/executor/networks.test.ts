@@ -12,7 +12,10 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { proxyNetwork } from '../../../../src/model/services/sites.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
-import { GatewayNetwork, namespaceGateway } from '../../../../src/worker/executor/dockerd/gateway-network.js'
+import {
+  GatewayNetwork,
+  choosePodmanGatewaySettings,
+} from '../../../../src/worker/executor/dockerd/gateway-network.js'
 import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
 import { TaskNamespaces } from '../../../../src/worker/executor/dockerd/task-namespaces.js'
 import { TaskError } from '../../../../src/worker/executor/index.js'
@@ -356,7 +359,7 @@ describe('networks of the swarm on an engine', () => {
   it('get on Podman the first subnet of Docker’s pools that neither the host nor the engine uses', () => {
     const other = { Id: 'a', Name: 'a', IPAM: { Config: [{ Subnet: '172.19.3.0/24' }] } }
     const subnetOf = (networks: readonly NetworkSummary[], ...ofHost: string[]) =>
-      namespaceGateway(networks, ofHost).Config[0]?.Subnet
+      choosePodmanGatewaySettings(networks, ofHost).Config[0]?.Subnet
     assert.equal(subnetOf([other], '172.18.0.7/24'), '172.20.0.0/16')
     assert.equal(subnetOf([{ ...other, Name: 'docker_gwbridge' }]), '172.19.3.0/24')
     assert.throws(() => subnetOf([], '172.16.0.1/12', '192.168.0.1/16'), /podman network create --subnet/)

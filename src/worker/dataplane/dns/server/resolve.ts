@@ -36,7 +36,7 @@ export function resolve(
   { name, type }: Pick<DnsQuery, 'name' | 'type'>,
   env: Pick<Env, 'randomInt'>,
 ): Resolution {
-  if (type === 'PTR') return pointer(client.zones, name)
+  if (type === 'PTR') return resolvePointer(client.zones, name)
   const looksLikeService = /^(tasks\.)?[^.]+$/.test(name)
   // Leave record types such as TXT to the upstream server. A network alias can also be a public domain name, and an
   // ACME client may need that domain's real TXT records.
@@ -51,7 +51,7 @@ export function resolve(
   return shuffle(ofFamily, env)
 }
 
-function pointer(zones: readonly Zone[], name: string): Resolution {
+function resolvePointer(zones: readonly Zone[], name: string): Resolution {
   for (const zone of zones) {
     const target = buildDirectory(zone).pointers.get(name)
     if (target !== undefined) return [target]
@@ -70,7 +70,7 @@ function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
 
 function search(zones: readonly Zone[], taskId: string, name: string): Resolution {
   let result: Resolution = 'unknown'
-  for (const [host, networkName] of readings(name)) {
+  for (const [host, networkName] of splitIntoHostAndNetwork(name)) {
     for (const zone of zones) {
       if (networkName !== undefined && networkName !== zone.name.toLowerCase()) continue
       const { addresses, peerNames, ownNames } = buildDirectory(zone)
@@ -89,7 +89,7 @@ function search(zones: readonly Zone[], taskId: string, name: string): Resolutio
  * Yields every way to split a DNS name into a host and a network. For `a.b.c`, these are `a.b.c` on any network, `a.b`
  * on network `c`, and `a` on network `b.c`.
  */
-function* readings(name: string): Iterable<readonly [host: string, network?: string]> {
+function* splitIntoHostAndNetwork(name: string): Iterable<readonly [host: string, network?: string]> {
   yield [name]
   for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
     yield [name.slice(0, dot), name.slice(dot + 1)]

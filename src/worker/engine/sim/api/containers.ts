@@ -52,7 +52,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const limit = Number(query.get('limit') ?? 0)
   const all = flag(query, 'all') || limit > 0 || filters.has('status') || filters.has('exited')
   const nowMs = world.env.nowMs()
-  const matches = between(world, filters).filter(
+  const matches = filterBeforeAndSince(world, filters).filter(
     (container) => (all || container.state === 'running') && matchesList(filters, container),
   )
   const shown = limit > 0 ? matches.slice(0, limit) : matches
@@ -60,7 +60,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
 }
 
 /** Applies the `before` and `since` filters. Returns the newest container first. */
-function between(world: SimWorld, filters: Filters): readonly SimContainer[] {
+function filterBeforeAndSince(world: SimWorld, filters: Filters): readonly SimContainer[] {
   const containers = world.containers()
   const [before, since] = ['before', 'since'].map((key) =>
     filters.get(key).map((id) => containers.indexOf(mustFind(world, id))),

@@ -9,7 +9,7 @@ import { mustFind } from './containers.js'
 
 /** `POST /networks/{id}/connect` */
 export function connect(world: SimWorld, request: SimRequest): SimResponse {
-  const { container, name, endpoints, settings } = read(world, request)
+  const { container, name, endpoints, settings } = parseEndpointRequest(world, request)
   if (!endpoints.has(name)) container.setEndpoints(Object.fromEntries(endpoints.set(name, settings)))
   else if (container.state === 'running')
     throw new SwarmError(
@@ -21,7 +21,7 @@ export function connect(world: SimWorld, request: SimRequest): SimResponse {
 
 /** `POST /networks/{id}/disconnect` */
 export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
-  const { container, ref, name, endpoints } = read(world, request)
+  const { container, ref, name, endpoints } = parseEndpointRequest(world, request)
   if (!endpoints.delete(name) && !endpoints.delete(ref))
     throw new SwarmError('Unknown', `container ${container.id} is not connected to the network ${name}`)
   container.setEndpoints(Object.fromEntries(endpoints))
@@ -29,7 +29,7 @@ export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
 }
 
 /** Parses a connect or disconnect request. As in Docker, the network need not exist if the container is stopped. */
-function read(world: SimWorld, { ref, body }: SimRequest) {
+function parseEndpointRequest(world: SimWorld, { ref, body }: SimRequest) {
   if (!connectBodyShape.validate(body)) throw badRequest(`invalid request${connectBodyShape.errors(body)}`)
   const container = mustFind(world, body.Container)
   const network = world.networks.find(ref)

@@ -7,12 +7,12 @@ import { json, noContent, record, stringRecord, type SimResponse, type SimReques
 import { describeMember } from './endpoint-views.js'
 import { parseFilters, nameMatches } from './filters.js'
 
-function users(world: SimWorld, network: SimNetwork) {
+function listRunningContainers(world: SimWorld, network: SimNetwork) {
   return world.usersOfNetwork(network).filter(({ state }) => state === 'running')
 }
 
 function isDangling(world: SimWorld, network: SimNetwork): boolean {
-  return !network.builtin && users(world, network).length === 0
+  return !network.builtin && listRunningContainers(world, network).length === 0
 }
 
 function view(network: SimNetwork, containers: object): object {
@@ -62,7 +62,10 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
 export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
   const network = mustFind(world, ref)
   const containers = Object.fromEntries(
-    users(world, network).map((container) => [container.id, describeMember(network, container)]),
+    listRunningContainers(world, network).map((container) => [
+      container.id,
+      describeMember(network, container),
+    ]),
   )
   return json(view(network, containers))
 }
@@ -92,7 +95,7 @@ export function create(world: SimWorld, { body }: SimRequest): SimResponse {
 
 export function remove(world: SimWorld, { ref }: SimRequest): SimResponse {
   const network = mustFind(world, ref)
-  const active = users(world, network)
+  const active = listRunningContainers(world, network)
   if (!network.builtin && active.length > 0) {
     throw new SwarmError(
       'PermissionDenied',
