@@ -29,17 +29,17 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
   switch (action.op) {
     // When creating an object, put the spread last: V8 takes about a microsecond for each field that follows one.
     case 'create':
-      return created(tables, action.table, { version: index, ...action.object })
+      return buildCreation(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {
       const service = tables.services.get(action.object.serviceId)
       if (service === undefined)
         throw clusterError('NotFound', `service ${action.object.serviceId} not found`)
       if (action.table === 'revisions') {
         const revision: Revision = { version: index, spec: service.spec, ...action.object }
-        return created(tables, 'revisions', revision)
+        return buildCreation(tables, 'revisions', revision)
       }
       const task: Task = { version: index, spec: service.spec.TaskTemplate ?? {}, ...action.object }
-      return created(tables, 'tasks', task)
+      return buildCreation(tables, 'tasks', task)
     }
     case 'update': {
       const before = tables[action.table].get(action.id)
@@ -92,7 +92,7 @@ export function mustBeNew(tables: TableSet, table: TableName, id: string): void 
     throw clusterError('AlreadyExists', `${singular(table)} ${id} already exists`)
 }
 
-function created(tables: TableSet, table: TableName, object: Meta): Change {
+function buildCreation(tables: TableSet, table: TableName, object: Meta): Change {
   mustBeNew(tables, table, object.id)
   return { table, id: object.id, before: undefined, after: object } as Change
 }

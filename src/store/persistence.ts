@@ -283,7 +283,7 @@ export class ObjectPersistence {
       chunk = []
       await this.#db.write(await this.#writeAllButLast(putAll(segments, changes)))
     }
-    for await (const stored of decodeSnapshot(until(this.#stop.signal, content))) {
+    for await (const stored of decodeSnapshot(iterateUntilAborted(this.#stop.signal, content))) {
       objects.push(stored)
       chunk.push(stored)
       if (chunk.length === snapshotChunk) await write()
@@ -318,7 +318,7 @@ function* putAll(segments: FlushSegments, changes: Iterable<ChangedObjects>): Ge
 }
 
 /** Yields the items of `content`, and throws as soon as `signal` aborts, even while it waits for an item. */
-async function* until<T>(signal: AbortSignal, content: AsyncIterable<T>): AsyncGenerator<T> {
+async function* iterateUntilAborted<T>(signal: AbortSignal, content: AsyncIterable<T>): AsyncGenerator<T> {
   const iterator = content[Symbol.asyncIterator]()
   for (;;) {
     const result = await abortable(signal, iterator.next())

@@ -25,7 +25,7 @@ const pieceBytes = 64 * 1024
 /** Streams the current objects, unaffected by later writes. Yields to the event loop between chunks. */
 export function encodeSnapshot(env: Env, view: View): AsyncIterable<Uint8Array> {
   const tables = tableNames.map((table) => ({ table, objects: view[table].list() }))
-  return pieces(env, lines(tables))
+  return encodeChunks(env, lines(tables))
 }
 
 function* lines(
@@ -53,7 +53,7 @@ function* lines(
   yield { end: count }
 }
 
-async function* pieces(env: Env, all: Iterable<Line>): AsyncGenerator<Uint8Array> {
+async function* encodeChunks(env: Env, all: Iterable<Line>): AsyncGenerator<Uint8Array> {
   let texts: string[] = []
   let length = 0
   for (const line of all) {
