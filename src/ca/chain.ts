@@ -35,10 +35,10 @@ function findChain(chain: readonly Certificate[], options: ChainOptions): readon
   if (last === undefined || chain.length > maxChainLength) return undefined
   const { roots, intermediates = [] } = options
   if (roots.some((root) => root.der.equals(last.der))) return chain
-  const root = roots.find((candidate) => issues(candidate, last, chain.length, options))
+  const root = roots.find((candidate) => isValidIssuer(candidate, last, chain.length, options))
   if (root !== undefined) return [...chain, root]
   for (const candidate of intermediates) {
-    if (chain.includes(candidate) || !issues(candidate, last, chain.length, options)) continue
+    if (chain.includes(candidate) || !isValidIssuer(candidate, last, chain.length, options)) continue
     const found = findChain([...chain, candidate], options)
     if (found !== undefined) return found
   }
@@ -46,7 +46,7 @@ function findChain(chain: readonly Certificate[], options: ChainOptions): readon
 }
 
 /** Whether `issuer` signed `certificate` and was allowed to. `depth` is the number of certificates below `issuer`. */
-function issues(
+function isValidIssuer(
   issuer: Certificate,
   certificate: Certificate,
   depth: number,

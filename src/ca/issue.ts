@@ -86,7 +86,14 @@ export function createRootCa(
   const name = distinguishedName({ commonName: options.commonName ?? caName })
   const algorithm = algorithmOfKey(key)
   const der = signedDer(algorithm, key, [
-    ...head(env, algorithm, name, validity(env.nowMs(), options.expiryMs ?? rootExpiryMs), name, spki),
+    ...encodeBaseFields(
+      env,
+      algorithm,
+      name,
+      validity(env.nowMs(), options.expiryMs ?? rootExpiryMs),
+      name,
+      spki,
+    ),
     extensions(
       keyUsage(
         keyUsageFlag.certSign,
@@ -166,7 +173,7 @@ function issueLeaf(
 ): string {
   const issuer = fromDer(signer.certificate.subjectDer)
   const der = signedDer(signer.algorithm, signer.key, [
-    ...head(env, signer.algorithm, issuer, dates, subject, spki),
+    ...encodeBaseFields(env, signer.algorithm, issuer, dates, subject, spki),
     extensions(
       keyUsage(keyUsageFlag.digitalSignature, keyUsageFlag.keyEncipherment),
       extension(extensionOids.extendedKeyUsage, false, sequence(...uses.map(oid))),
@@ -242,7 +249,7 @@ export function signedDer(algorithm: SignatureAlgorithm, key: KeyObject, body: r
 }
 
 /** Returns the fields of a TBSCertificate that come before the extensions. */
-function head(
+function encodeBaseFields(
   env: Env,
   algorithm: SignatureAlgorithm,
   issuer: Asn1,

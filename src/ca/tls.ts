@@ -94,7 +94,7 @@ export function peerCertificate(
   socket: TLSSocket,
   lenient?: { readonly rootPem: string; readonly nowMs: number },
 ): Certificate | undefined {
-  const leaf = shownLeaf(socket)
+  const leaf = getPresentedLeaf(socket)
   if (leaf === undefined) return undefined
   if (!socket.authorized) {
     if (lenient === undefined || reason(socket) !== expiredReason) {
@@ -102,7 +102,7 @@ export function peerCertificate(
     }
     // OpenSSL reports only one error, so "expired" may hide other problems. Verify the chain again, allowing expiry.
     const roots = parseCertificates(lenient.rootPem)
-    const [, ...intermediates] = shownCertificates(socket)
+    const [, ...intermediates] = listPresentedCertificates(socket)
     verifyChain(leaf, { roots, intermediates, nowMs: lenient.nowMs, allowExpiredLeaf: true })
   }
   return leaf
@@ -117,7 +117,7 @@ function reason(socket: TLSSocket): string {
 }
 
 /** Caches the parsed peer certificate, because it is requested several times per connection. */
-const shownLeaf = memoize((socket: TLSSocket): Certificate | undefined => {
+const getPresentedLeaf = memoize((socket: TLSSocket): Certificate | undefined => {
   const shown = socket.getPeerX509Certificate()
   return shown && parseCertificateDer(shown.raw)
 })
@@ -126,7 +126,7 @@ const shownLeaf = memoize((socket: TLSSocket): Certificate | undefined => {
  * Returns the peer's certificate chain, leaf first. Node.js appends the root if it knows it, and lists that root as its
  * own issuer, so the loop stops at the first repeat.
  */
-function shownCertificates(socket: TLSSocket): readonly Certificate[] {
+function listPresentedCertificates(socket: TLSSocket): readonly Certificate[] {
   const found: Certificate[] = []
   let shown: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
   while (shown?.raw !== undefined && !found.some(({ der }) => shown?.raw?.equals(der))) {
