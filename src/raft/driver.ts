@@ -472,7 +472,7 @@ export class RaftDriver {
     this.#log.info({ to, index: message.snapshot.index }, 'sending a snapshot')
     const { transport, stateMachine } = this.#options
     const isWitness = findMember(this.#core.membership, to)?.witness === true
-    transport.sendSnapshot(to, message, isWitness ? nothing() : stateMachine.snapshot()).then(
+    transport.sendSnapshot(to, message, isWitness ? emptySnapshotContent() : stateMachine.snapshot()).then(
       () => report(true),
       (error: unknown) => {
         this.#log.warn({ to, error: asError(error).message }, 'snapshot was not delivered')
@@ -561,4 +561,4 @@ export class RaftDriver {
 }
 
 /** Empty snapshot data, for witnesses. A witness needs only a snapshot's log position, not the state in it. */
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* emptySnapshotContent(): AsyncGenerator<Uint8Array> {}

@@ -7,7 +7,7 @@ const expireSoonTicks = 5
 const usualTerms = 3
 const maxDoublings = 3
 /** The backoff decays: after this many election timeouts without a new term, the count of recent terms drops by one. */
-const calmTimeouts = 10
+const backoffDecayTimeouts = 10
 
 /** A member's election timer, heartbeat timer and leader lease, counted in ticks. */
 export class Timers {
@@ -31,7 +31,7 @@ export class Timers {
   tick(): void {
     this.#electionElapsed++
     this.#heartbeatElapsed++
-    if (++this.#calmElapsed < calmTimeouts * this.#electionTicks * this.#backoff) return
+    if (++this.#calmElapsed < backoffDecayTimeouts * this.#electionTicks * this.#backoff) return
     this.#calmElapsed = 0
     this.#recentTerms = Math.max(0, this.#recentTerms - 1)
   }

@@ -22,7 +22,7 @@ export async function formNewCluster(
   if (membership.removedIds.includes(id)) {
     throw new Error(`the log says that this manager, ${id}, was removed from the cluster`)
   }
-  const changes = changesToLone(membership, id, context)
+  const changes = listChangesToSoleVoter(membership, id, context)
   const lastIndex = state.entries.at(-1)?.index ?? state.snapshot.index
   const term = Math.max(state.hardState.term, state.entries.at(-1)?.term ?? state.snapshot.term)
   const entries = changes.map((change, at): Entry => {
@@ -45,7 +45,7 @@ function lastMembership({ snapshot, entries }: LogState): RaftMembership {
  * Lists the changes that make `id` the only voter. It is added or promoted before the others are removed, because the
  * last voter cannot be removed.
  */
-function changesToLone(
+function listChangesToSoleVoter(
   { members }: RaftMembership,
   id: MemberId,
   context: string,

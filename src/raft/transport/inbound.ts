@@ -41,7 +41,7 @@ export class Inbound {
   readonly #host: InboundHost
   readonly #connection: PeerConnection
   #hello: Hello | undefined
-  #pieces: Pieces | undefined
+  #pieces: ChunkBuffer | undefined
   #cancelTimer: () => void = () => undefined
   #hasResponded = false
   #closed = false
@@ -128,7 +128,7 @@ export class Inbound {
   }
 
   #takeSnapshot(message: MessageOf<'snapshot'>): void {
-    const pieces = new Pieces((bytes) => {
+    const pieces = new ChunkBuffer((bytes) => {
       this.#awaitMore()
       this.#connection.send(snapshotProgressFrame(bytes), () => undefined)
     })
@@ -146,7 +146,7 @@ export class Inbound {
 }
 
 /** Buffers snapshot chunks until they are consumed. The sender's flow control window limits the buffer's size. */
-class Pieces implements AsyncIterable<Uint8Array> {
+class ChunkBuffer implements AsyncIterable<Uint8Array> {
   readonly #onConsumed: (bytes: number) => void
   #waiting: Uint8Array[] = []
   #isComplete = false

@@ -35,7 +35,7 @@ export async function streamSnapshot(
   message: MessageOf<'snapshot'>,
   content: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const sending = new Sending(env, connection, { from: message.to, to: message.from })
+  const sending = new SnapshotTransfer(env, connection, { from: message.to, to: message.from })
   try {
     connection.send(helloFrame(hello), () => undefined)
     connection.send(snapshotHeadFrame(message), () => undefined)
@@ -55,7 +55,7 @@ export async function streamSnapshot(
 }
 
 /** The flow control of one snapshot transfer. Waits for the receiver's progress reports and its final result. */
-class Sending {
+class SnapshotTransfer {
   readonly #env: Env
   readonly #connection: PeerConnection
   #sentBytes = 0
