@@ -36,7 +36,7 @@ export const WholeNumber = Type.Integer({
 })
 /** A time in Unix ms, up to the year 9999. RFC 3339 cannot represent later years. */
 export const Time = Type.Number({ minimum: 0, maximum: lastTimeMs })
-/** A string that may contain line breaks. The sanitizer (`plain`) strips them from all other strings. */
+/** A string that may contain line breaks. The sanitizer (`sanitize`) strips them from all other strings. */
 export const Lines = (maxLength: number) => Type.String({ maxLength, multiline: true })
 
 /** Truncates `text` to at most `maxBytes` of UTF-8, at a character boundary. */

@@ -91,7 +91,7 @@ interface Names {
 
 /**
  * Matches the ranges that contain the unprintable characters that JSON allows unescaped. They add to the weight,
- * because `plain` removes each one separately.
+ * because `sanitize` removes each one separately.
  */
 const mayBeUnprintable = (code: number) =>
   (code >= 0x7f && code <= 0x9f) ||
