@@ -399,7 +399,7 @@ services:
       const program = await two.serve(22)
       await create('--name ssh --hostname ssh --constraint node.hostname==node-2 -p 22:80')
       await eventually('the other nodes to publish the port', async () => {
-        const ofTask = [`ssh ${outside4}`, 'refused']
+        const ofTask = [`ssh ${outside4}`, `ssh ${gateway}`]
         const ofProgram = [`host-2 ${outside4}`, `host-2 ${outside6}`]
         assert.deepEqual(await seenOutside(22), [...ofTask, ...ofProgram, ...ofTask])
         return true
