@@ -6,7 +6,9 @@ import { readdirSync, readFileSync } from 'node:fs'
  * @returns {string} one text, sorted by package name
  */
 export function licencesOf(files) {
-  const directories = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))
+  const directories = new Set(
+    files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []),
+  )
   const texts = [...directories].sort().map((directory) => {
     const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, 'utf8'))
     const file = readdirSync(directory).find((entry) => /^licen[cs]e/i.test(entry))

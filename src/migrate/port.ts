@@ -54,7 +54,7 @@ export const migrationCalls = {
  * Creates the server for the migration port. It refuses clients that lack a manager certificate of this swarm.
  * @param getCalls receives the caller's node ID, and must check that the node is still a manager.
  */
-export function createMigrationServer(
+export function buildMigrationServer(
   env: IoEnv,
   credentials: NodeCredentials,
   getCalls: (callerId: string) => HostCalls,

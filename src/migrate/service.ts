@@ -12,7 +12,7 @@ import { readJournal } from './host/journal.js'
 import { StepRunner } from './host/step-runner.js'
 import { hostSteps, unlock } from './host/steps.js'
 import { isManager } from './plan/survey.js'
-import { createMigrationServer, createHostClient, type HostCalls } from './port.js'
+import { buildMigrationServer, createHostClient, type HostCalls } from './port.js'
 import { migrationPort, type MigrationStatus, type PlannedHost } from './protocol.js'
 
 /** Timeout for asking skepd who the managers are. After it, the list in the migration journal is used instead. */
@@ -100,7 +100,7 @@ export class MigrationService {
   }
 
   async #listen(credentials: NodeCredentials): Promise<void> {
-    const server = createMigrationServer(this.#host.env, credentials, (callerId) =>
+    const server = buildMigrationServer(this.#host.env, credentials, (callerId) =>
       this.#createCalls(callerId),
     )
     // `::` also accepts IPv4, but fails on a host without IPv6.

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parsePrivateKey } from '../../../src/ca/index.js'
 import { serveControlSocket } from '../../../src/migrate/control-socket.js'
-import { createMigrationServer } from '../../../src/migrate/port.js'
+import { buildMigrationServer } from '../../../src/migrate/port.js'
 import { realEnv } from './real-env.js'
 
 const directory = process.argv[2] ?? ''
@@ -19,7 +19,7 @@ await serveControlSocket(join(directory, 'migration.sock'), {
   unlock: refuse,
   coordinator: { check: refuse, start: refuse },
 })
-const server = createMigrationServer(realEnv, { ...texts, key: parsePrivateKey(texts.key) }, () => ({
+const server = buildMigrationServer(realEnv, { ...texts, key: parsePrivateKey(texts.key) }, () => ({
   inventory: refuse,
   step: () => Promise.resolve([]),
 }))

@@ -15,7 +15,7 @@ import { findPathsWithData } from '../../../src/migrate/host/inventory.js'
 import { HostKeys } from '../../../src/migrate/host/keys.js'
 import { stageNode } from '../../../src/migrate/host/stage.js'
 import type { Inventory } from '../../../src/migrate/protocol.js'
-import { migrationCalls, createMigrationServer, createHostClient } from '../../../src/migrate/port.js'
+import { migrationCalls, buildMigrationServer, createHostClient } from '../../../src/migrate/port.js'
 import { MigrationService } from '../../../src/migrate/service.js'
 import type { Files, IoEnv } from '../../../src/env/io.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -204,7 +204,7 @@ describe("the migration's port", () => {
 
   it('cannot choose the certificate that the swarm stores for it, or report impossible volumes', async (t) => {
     let inventory: Inventory = { ...anInventory(), certificatePem: 'x' }
-    const server = createMigrationServer(env, own, () => ({
+    const server = buildMigrationServer(env, own, () => ({
       inventory: async () => inventory,
       step: async () => [],
     }))

@@ -50,7 +50,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
 }
 
 /** Whether the volume is meant to stay attached to this node, because a task there needs it. */
-export function isNeededOn(volume: Volume, nodeId: string): boolean {
+function isNeededOn(volume: Volume, nodeId: string): boolean {
   const status = findPublishStatus(volume, nodeId)
   return status !== undefined && !isReleasing(status)
 }
