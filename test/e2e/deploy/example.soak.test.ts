@@ -20,13 +20,9 @@ describe(
     let laptop: Laptop
 
     /** Runs a command of the page, and compares its output. */
-    async function follow(part: string, index = 0): Promise<void> {
-      const command = commandsOf('docs/deploy.md', part)[index]
-      assert.ok(command)
-      const output = await laptop.ok(command.text)
-      assertShows(command, output, (text) =>
-        text.replace(/visitor \d+/, 'visitor N').replace(/\.[0-9a-f]{8}\b/g, ''),
-      )
+    async function follow(part: string): Promise<void> {
+      const [command] = commandsOf('docs/deploy.md', part)
+      assertShows(command, await laptop.ok(command.text))
     }
 
     /** Requests the page continuously while `action` runs, and fails unless every request succeeds. */
@@ -73,7 +69,7 @@ describe(
 
     test('one command deploys a working page', async () => {
       await follow('skep deploy hello')
-      await follow(':8080/')
+      assert.match(await laptop.ok(visit), /^Hello, visitor/)
     })
 
     test('an unchanged project changes nothing', async () => {
@@ -96,8 +92,8 @@ describe(
     })
 
     test('the edit is deployed without a failed request', async () => {
-      await underLoad(() => follow('skep deploy hello', 1))
-      await follow(':8080/', 1)
+      await underLoad(() => follow('skep deploy hello'))
+      assert.match(await laptop.ok(visit), /^Welcome, visitor/)
     })
 
     test('a rollback brings the old code back', async () => {

@@ -62,7 +62,8 @@ const before: Readonly<Record<string, string>> = {
   'docs/backups.md': withService,
   'docs/cron.md': `${withProjectOf('docs/cron.md')}
     sed -i 's/command: .*/command: "true"/' compose.yaml`,
-  'docs/deploy.md': changeShop,
+  'docs/deploy.md': `${changeShop}
+    export COMPOSE_PROJECT_NAME=shop`,
   'docs/environment.md': withProjectOf('docs/environment.md'),
   'docs/from-compose.md': withProjectOf('docs/from-compose.md'),
   'docs/hosts.md': `${addNode2} && ${addContext}`,
@@ -121,6 +122,8 @@ const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'CONTRIBUTING.md': { '--inspect-brk': '--inspect' },
   // The simulated engine runs no commands.
   'docs/api.md': { 'command = ["false"]': 'labels = {"skep.sim.exit": "1@100ms"}' },
+  // This swarm has a leader. e2e/cluster/quorum runs the command on one that has none.
+  'docs/backups.md': { '$ skep swarm recover': '$ skep swarm recover --force' },
   'docs/deploy.md': { '0783c60a': '…' },
   'docs/routine.md': { ' NODE': ' node-2' },
   'docs/reference/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },

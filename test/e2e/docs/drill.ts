@@ -48,18 +48,18 @@ export class Drill {
       'echo nameserver 10.201.0.254 >~/resolv.conf && mount --bind ~/resolv.conf /etc/resolv.conf',
     )
     await lab.run('head -c 300000 /dev/urandom >~/photo')
+    await lab.copyExample()
     appendFileSync(this.example('production.yaml'), uploads)
     writeFileSync(this.example('upload.sh'), uploadScript, { mode: 0o755 })
-    await lab.run(lab.commandOf('export PATH'))
     await lab.run(`${lab.commandOf('skep host add')} --yes`)
-    for (const start of ['skep http on', 'skep backup target', 'DOMAIN=']) await lab.run(lab.commandOf(start))
+    await lab.deployProduction()
     await lab.run(
       'for _ in $(seq 50); do echo "insert into visits default values;"; done | skep exec -T hello_db psql -qU postgres',
     )
   }
 
   example(name: string): string {
-    return join(this.#lab.source, 'examples/hello', name)
+    return join(this.#lab.project, name)
   }
 
   rebuildOn(number: number): string {

@@ -67,10 +67,10 @@ suite('a host with 1 GB and one core', { skip }, () => {
 
   step('runs the tutorial inside its limits', async () => {
     const host = lab.host(1)
-    await lab.run(lab.commandOf('export PATH'))
+    await lab.copyExample()
     await lab.run(`${lab.commandOf('skep host add')} --yes`)
     await importImages(host)
-    for (const start of ['skep http on', 'skep backup target', 'DOMAIN=']) await lab.run(lab.commandOf(start))
+    await lab.deployProduction()
     assert.ok(memoryOfCgroup(host.cgroup).limit <= limitBytes)
     for (const pid of [
       'systemctl show -P MainPID skepd',
@@ -88,8 +88,8 @@ suite('a host with 1 GB and one core', { skip }, () => {
   step(`deploys and backs up ${rounds} times under traffic, and the kernel kills nothing`, async () => {
     const errors: string[] = []
     for (let round = 1; round <= rounds; round++) {
-      await lab.run(`sed -i 's/Hello[^,]*,/Hello ${round},/' examples/hello/app/page.sh`)
-      errors.push(...(await underTraffic('DOMAIN=')))
+      await lab.run(`sed -i 's/Hello[^,]*,/Hello ${round},/' app/page.sh`)
+      errors.push(...(await underTraffic('skep deploy')))
       assert.match(await visit(), new RegExp(`^Hello ${round}, visitor`))
       // The tutorial stops its database for a backup, so some of these visits fail.
       await underTraffic('skep backup now')

@@ -2,11 +2,11 @@
 export const webhookPort = 8099
 
 const third = '-H ssh://admin@10.201.0.3'
-const hello = 'COMPOSE_FILE=examples/hello/compose.yaml'
+const inProject = 'cd ~/hello &&'
 
 /**
  * Each command that talks to a daemon, with a part of its output. `tutorial.soak.test.ts` runs them in this order, over SSH,
- * after the tutorial's own commands. The third host forbids forwarding.
+ * after the pages' own commands. The third host forbids forwarding.
  */
 export const sshCommands: readonly (readonly [line: string, output: RegExp])[] = [
   ['skep status', /services healthy/],
@@ -27,9 +27,9 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep backup ls', /hello_data/],
   ['skep prune --node host-3', /host-3/],
   ['skep rebalance --dry-run', /move/],
-  [`${hello} skep pull --policy missing db`, /^/],
-  [`${hello} skep build app 2>&1`, /Building hello-app/],
-  [`${hello} skep up --dry-run --change-files --force-recreate db || echo $?`, /hello_db[^]*^10$/m],
+  [`${inProject} skep pull --policy missing db`, /^/],
+  [`${inProject} skep build app 2>&1`, /Building hello-app/],
+  [`${inProject} skep up --dry-run --force-recreate db || echo $?`, /hello_db[^]*^10$/m],
   ['skep host upgrade --images', /Nothing to change/],
 
   ['echo piped | skep exec hello_app cat', /^piped$/m],

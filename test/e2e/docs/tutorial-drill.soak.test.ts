@@ -29,7 +29,7 @@ suite('the drill of the tutorial', { skip }, () => {
       "alter table visits add if not exists mood text default 'happy';\n",
     )
     await lab.run(`sed -i 's/returning id/returning id, mood/' ${drill.example('app/page.sh')}`)
-    await lab.run(lab.commandOf('DOMAIN='))
+    await lab.run(lab.commandOf('skep deploy'))
     await drill.upload(1, 'first')
     // This also saves the swarm with its new release. The backup of the database stays older than the migration.
     await lab.run('skep backup now hello_files')

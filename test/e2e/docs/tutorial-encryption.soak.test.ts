@@ -15,7 +15,7 @@ const services = `
   talker:
     build: app
     init: true
-    environment: { PGHOST: db, PGUSER: postgres, PGPASSWORD: choose-one, PGCONNECT_TIMEOUT: 2 }
+    environment: { PGHOST: db, PGUSER: postgres, PGPASSWORD: $PASSWORD, PGCONNECT_TIMEOUT: 2 }
     entrypoint:
       - sh
       - -c
@@ -55,13 +55,13 @@ suite('the servers of the tutorial send no clear text', { skip }, () => {
   after(() => lab?.stop())
 
   step('one server needs no tunnel', async () => {
-    appendFileSync(`${lab.source}/examples/hello/production.yaml`, services)
+    await lab.copyExample()
+    appendFileSync(`${lab.project}/production.yaml`, services)
     await lab.run(
       'echo nameserver 10.201.0.254 >~/resolv.conf && mount --bind ~/resolv.conf /etc/resolv.conf',
     )
-    await lab.run(lab.commandOf('export PATH'))
     await lab.run(`${lab.commandOf('skep host add')} --yes`)
-    for (const start of ['skep http on', 'skep backup target', 'DOMAIN=']) await lab.run(lab.commandOf(start))
+    await lab.deployProduction()
     assert.equal(await lab.run('skep label | grep encrypt'), 'skep.encrypt=on\n')
     assert.doesNotMatch(await lab.host(1).run('ip link; ps -eo comm'), /skwg|wireguard/)
   })

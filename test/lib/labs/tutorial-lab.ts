@@ -22,7 +22,6 @@ import { Switch } from '../hosts/switch.js'
 
 export const skip = needs('cli', 'debian', 'ssh', 'apt', 'conda', 'go', 'dnsmasq')
 
-const page = 'docs/tutorial.md'
 /** The default key exchange of Debian 12 takes a third of a second of CPU time for each connection. */
 const sshSettings = 'StrictHostKeyChecking accept-new\nLogLevel ERROR\nKexAlgorithms curve25519-sha256\n'
 
@@ -85,11 +84,13 @@ export class TutorialLab {
   /** The laptop's home directory. */
   readonly home = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
   readonly source = join(this.home, 'skep')
+  /** The reader's copy of `examples/hello`. */
+  readonly project = join(this.home, 'hello')
   readonly pebble = new Pebble(90 * 24 * 3600)
   readonly bucket = new Bucket()
   readonly #switch: Switch
-  /** The `export` commands so far. */
-  #exports = ''
+  /** The `export` and `cd` commands so far, which also apply to later lines. */
+  #shellState = ''
 
   private constructor(at: Switch) {
     this.#switch = at
@@ -129,8 +130,13 @@ export class TutorialLab {
     return lab
   }
 
-  /** The page's commands, with the lab's values for those that each reader has of their own. */
+  /** The tutorial's commands. */
   get commands(): readonly PageCommand[] {
+    return this.readCommands('docs/tutorial.md')
+  }
+
+  /** Returns a page's commands, with the lab's values for those that each reader has of their own. */
+  readCommands(page: string): readonly PageCommand[] {
     const markdown = readFileSync(page, 'utf8')
       .replaceAll('203.0.113.', '10.201.0.')
       .replaceAll('hello.example.org', 'hello.test')
@@ -143,6 +149,23 @@ export class TutorialLab {
 
   commandOf(start: string): string {
     return this.commands.find(({ text }) => text.startsWith(start))?.text ?? assert.fail(start)
+  }
+
+  /** Runs the tutorial's commands that put `skep` on the PATH, and that create and enter `project`. */
+  async copyExample(): Promise<void> {
+    for (const start of ['export PATH', 'cp -r', 'cd ', 'echo "PASSWORD'])
+      await this.run(this.commandOf(start))
+  }
+
+  /** Runs the tutorial's commands that deploy `project` with HTTPS and backups. */
+  async deployProduction(): Promise<void> {
+    const starts = ['skep http on', 'skep backup target', 'echo DOMAIN', 'echo COMPOSE_FILE', 'skep deploy']
+    for (const start of starts) await this.run(this.commandOf(start))
+  }
+
+  /** Forgets the exported variables, and returns to the source directory. */
+  openNewTerminal(): void {
+    this.#shellState = ''
   }
 
   /**
@@ -198,14 +221,14 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
   }
 
   /**
-   * Runs a line in the laptop's copy of the source, and logs its output as it comes.
+   * Runs a line on the laptop, and logs its output as it comes. The first line runs in the copy of the source.
    * @throws unless the line exits with `code` in time.
    */
   async run(
     line: string,
     { code = 0, timeoutMs = waitTimeoutMs, answer, killAfterMs }: RunOptions = {},
   ): Promise<string> {
-    if (/^export [^;]*$/.test(line)) this.#exports += `${line}; `
+    if (/^(export|cd) [^;&]*$/.test(line)) this.#shellState += `${line}; `
     const env = {
       PATH: process.env['PATH'],
       HOME: this.home,
@@ -215,7 +238,7 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     }
     // `timeout` gives the line a process group of its own, which a line of input kills.
     const trigger = killAfterMs ? 'exec 3<&0; { read -r _ <&3 && kill -KILL 0; } >/dev/null 2>&1 &' : ''
-    const script = `${trigger} exec 2>&1; cd ${this.source}; ${this.#exports}${line}`
+    const script = `${trigger} exec 2>&1; cd ${this.source}; ${this.#shellState}${line}`
     const command = answer === undefined ? ['sh', '-c', script] : ['script', '-qec', script, '/dev/null']
     const limited = this.laptop.wrap('timeout', '--kill-after=5', `${timeoutMs / 1000}`, ...command)
     console.log(`[${Math.round(process.uptime())} s] $ ${line}`)
