@@ -25,6 +25,7 @@ export function findProxyWarnings(
     // The networks of the whole stack count, because the service that mounts the socket may only be a socket proxy for
     // the real reverse proxy.
     const reached = all.filter((spec) => inOneStack(spec, proxy)).flatMap(listNetworks)
+    // The warning is about this stack: its proxy may miss other stacks' services, or another proxy may miss its own.
     return (own.includes(proxy) ? others : own)
       .filter((spec) => mayRunAnywhere(spec) && listNetworks(spec).some((name) => reached.includes(name)))
       .map((missed) => ({ proxy, missed }))
@@ -41,6 +42,7 @@ function inOneStack(a: ServiceSpec, b: ServiceSpec): boolean {
   return a === b || (stack !== undefined && stack === getStackName({ spec: b }))
 }
 
+/** Whether a service may be a proxy that finds containers through the socket, and does not run on every node. */
 function isProxy(spec: ServiceSpec): boolean {
   return spec.Mode?.Replicated !== undefined && readsSocket(spec)
 }

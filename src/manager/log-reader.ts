@@ -14,7 +14,7 @@ import {
 import { TaskState } from '../model/tasks/task-state.js'
 import type { View } from '../store/store.js'
 
-/** What `readLogs` needs from the manager that is handling the request. */
+/** The parts of a manager that `readLogs` needs. */
 export interface LogReaderHost {
   readonly view: View
   /**

@@ -13,7 +13,7 @@ import type { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 import { withLocalDataLabels } from '../stack/local-data.js'
 
-/** What `skep deploy` found at a bind mount's source path on the machine where it runs. */
+/** The content of a bind mount's source path on the machine where `skep deploy` runs. */
 export type PathContent =
   | { readonly kind: 'missing' }
   | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }

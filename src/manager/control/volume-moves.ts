@@ -162,7 +162,10 @@ export function requireOnlyCopy<Copy extends { readonly hostname: string }>(
   )`volume ${name} exists on ${nodes.join(', ')}: choose the source with ${option('from')}`
 }
 
-/** Returns the copies that replicas use, or else those that are not known to be old. */
+/**
+ * Returns the copies of a volume that are not known to be old. Copies that only a search of the nodes has found
+ * (`isFound`) count only if there is no copy that a task has used or a user has chosen.
+ */
 function findNewestCopies(view: View, volume: VolumeName): readonly LocalVolume[] {
   const current = listCopies(view, volume).filter(isCurrent)
   return current.every(({ isFound }) => isFound) ? current : current.filter(({ isFound }) => !isFound)

@@ -24,9 +24,12 @@ export interface DataPathDescription {
   readonly advertiseAddr?: string
   /** Set if the node's routing mesh carries IPv6. It needs IPv6 in `docker_gwbridge`, and an MTU of 1280. */
   readonly ipv6?: true
-  /** The host's IPv4 address in `docker_gwbridge`. Containers see it in place of local and forwarded IPv6 clients. */
+  /**
+   * The host's IPv4 address in `docker_gwbridge`. It is the source address that a container sees if its client is on
+   * this host, or came over IPv6 and was forwarded over IPv4.
+   */
   readonly gateway?: string
-  /** The host's own addresses, including `gateway`. A server sees one of them in place of a container's. */
+  /** The host's own addresses, including `gateway`. A container's outgoing connections get one as their source. */
   readonly hostAddresses?: readonly string[]
   /** The IPv4 subnets to which the host has a route, widest first. New networks avoid them. */
   readonly routedSubnets?: readonly string[]

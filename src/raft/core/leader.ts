@@ -26,7 +26,7 @@ const firstResponseTicks = 3
 
 const empty = new Uint8Array(0)
 
-/** What `Leader` needs from the Raft member that it runs on. */
+/** The parts of a Raft member that `Leader` needs. */
 export interface LeaderContext {
   readonly id: MemberId
   readonly term: number

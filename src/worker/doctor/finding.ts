@@ -10,7 +10,7 @@ export interface Finding extends Omit<Verdict, 'affects'> {
 export interface Verdict {
   /** `skip` means that the check could not be carried out. */
   readonly result: 'ok' | 'skip' | 'warn' | 'fail'
-  /** What the check found, as one sentence or figure. It names the thing that was checked. */
+  /** The result of the check, as one sentence or figure. It names the thing that was checked. */
   readonly measured: string
   /** The fix, with commands between backticks. Empty if the result is `ok` or `skip`. */
   readonly fix: string

@@ -27,7 +27,7 @@ export class Ruleset {
   #loaded: { readonly body: string; readonly objects: Objects } | undefined
   /** True if the kernel's table may differ from `#loaded`. */
   #isInvalidated = false
-  /** What `nft list` should print if no other process has changed the table. Computed on first use. */
+  /** The expected output of `nft list` if no other process has changed the table. Computed on first use. */
   #expected: Objects | undefined
   #transactions = 0
 

@@ -12,7 +12,7 @@ import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUnderlay, HostRouting } from './host-changes.js'
 import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
-/** What a kernel notification concerns: state that Skep manages (`own`), the host's iptables, or its other settings. */
+/** The subject of a kernel notification: Skep's state (`own`), the host's iptables, or its other settings. */
 export type ChangeTopic = 'own' | 'iptables' | 'host'
 
 /**
