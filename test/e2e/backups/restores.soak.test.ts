@@ -135,10 +135,10 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
       await lab.run('skep down --dry-run shop_db'),
       /loses its files in \/var\/lib\/postgresql\/data/,
     )
-    assert.match(await lab.run('skep scale shop_db=0', 1), /To keep the files, run 'skep stop shop_db'/)
     for (const line of [
       'skep stop shop && skep start shop',
       'skep restart shop',
+      'skep scale shop_db=0 && skep scale shop_db=1',
       'skep stop shop && docker container prune -f && skep start shop',
     ]) {
       await lab.run(line)
