@@ -38,7 +38,7 @@ export class Timers {
 
   /**
    * Records a new term, which may extend the election timeout. With PreVote, a term begins only if a majority responds.
-   * So many terms in quick succession mean that the members are up, but too slow for the timeout.
+   * This many terms in quick succession mean that the members are up, but too slow for the timeout.
    */
   noteTerm(): void {
     this.#calmElapsed = 0

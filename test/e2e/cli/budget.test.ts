@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { Skepd } from '../../lib/cluster/skepd.js'
 import { projectCommands, StacksLab, type ProjectCommand } from '../../lib/labs/stacks-lab.js'
 
-/** What one command has asked of skepd. */
+/** The requests that one command has sent to skepd. */
 interface Cost {
   /** Such as `GET /services`. */
   readonly requests: readonly string[]

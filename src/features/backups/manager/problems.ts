@@ -159,7 +159,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
   )
 }
 
-/** Finds the services that have a backup label, but for which no backup will be made. */
+/** Finds the services whose backup label will produce no backup. */
 function findIneffectiveLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   const planned = groupBy(plans, ({ id }) => parseServiceName(id))
   const hasTarget = getCluster(view)?.backupTarget !== undefined

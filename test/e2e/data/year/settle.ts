@@ -1,4 +1,4 @@
-// What must hold after each event, and the administrator who follows the remedy of `skep status` until it does.
+// Checks the invariants after each event, and follows the remedies of `skep status` until they hold.
 import assert from 'node:assert/strict'
 import { commandLine } from '../../../../src/model/text/shell.js'
 import { skep } from '../../../lib/clients/skep-cli.js'
