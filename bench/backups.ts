@@ -17,7 +17,7 @@ export async function measureBackups(
 ): Promise<void> {
   const lab = new BackupLab()
   try {
-    await lab.boot([{ engine: 'docker-current' }])
+    await lab.boot([{ engine: 'docker' }])
     await lab.cluster.init()
     await lab.follow('skep backup target')
     await lab.run(

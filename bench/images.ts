@@ -97,7 +97,7 @@ export async function measureImages(
     `--feature=containerd-snapshotter=${flags['containerd-store']}`,
   ]
   const lab = await ImageLab.start(
-    [1, 2, 3].map(() => ({ engine: 'docker-current', args })),
+    [1, 2, 3].map(() => ({ engine: 'docker', args })),
     'worker',
   )
   const registry = await Registry.start({ inNetwork: lab.hosts.host(1).wrap }, undefined, registryHost)

@@ -14,7 +14,7 @@ const rounds = 3
 export async function measurePauses(onRow: (row: Row) => void): Promise<void> {
   const lab = new BackupLab()
   try {
-    await lab.boot([{ engine: 'docker-current' }])
+    await lab.boot([{ engine: 'docker' }])
     await importAppImage(lab.hosts.host(1).socketPath, 'postgres')
     await lab.cluster.init()
     await lab.follow('skep backup target')

@@ -35,7 +35,7 @@ export async function measureFullHost(flags: {
   readonly projects: string
   readonly rounds: string
 }): Promise<readonly Row[]> {
-  const lacking = needs('cli', 'current-docker', 'nftables', 'conda', 'go', 'ssh', 'apt')
+  const lacking = needs('cli', 'engine', 'nftables', 'conda', 'go', 'ssh', 'apt')
   if (lacking !== false) throw new Error(`the suite full-host ${lacking}`)
   const projects = Number(flags.projects)
   const contenders = ['skep', 'compose'] as const

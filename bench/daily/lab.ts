@@ -46,7 +46,7 @@ export async function inLab(
   work: (lab: Lab) => Promise<void>,
 ): Promise<void> {
   const dir = mkdtempSync(join(tmpdir(), 'skep-daily-'))
-  const hosts = await Hosts.create(contenders.map(() => ({ engine: 'docker-current' })))
+  const hosts = await Hosts.create(contenders.map(() => ({ engine: 'docker' })))
   let cluster: TestCluster | undefined
   try {
     const PATH = `${packageBin}:${process.env['PATH']}`

@@ -58,7 +58,7 @@ export async function measureDaily(flags: {
   readonly settings: string
   readonly rounds: string
 }): Promise<readonly Row[]> {
-  const lacking = needs('cli', 'current-docker', 'nftables', 'conda', 'go', 'ssh', 'apt')
+  const lacking = needs('cli', 'engine', 'nftables', 'conda', 'go', 'ssh', 'apt')
   if (lacking !== false) throw new Error(`the suite daily ${lacking}`)
   const chosen = flags.settings.split(',').map((name) => {
     if (isSetting(name)) return name

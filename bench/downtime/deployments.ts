@@ -45,7 +45,7 @@ export const deployments: SceneGroup = {
     const labs: Hosts[] = []
     let cluster: TestCluster | undefined
     const newLab = async () => {
-      const hosts = await Hosts.create([{ engine: 'docker-current' }])
+      const hosts = await Hosts.create([{ engine: 'docker' }])
       labs.push(hosts)
       await hosts.startEngines()
       await hosts.host(1).docker.ok(`load -i ${siteImage()}`)

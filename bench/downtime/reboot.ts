@@ -29,7 +29,7 @@ volumes:
 
 /** Reboots a host whose database then needs 45 s, and whose application exits if it starts without it. */
 export async function playReboots(column: 'skep' | 'compose', rounds: number, note: Note): Promise<void> {
-  const hosts = await Hosts.create([{ engine: 'docker-current' }])
+  const hosts = await Hosts.create([{ engine: 'docker' }])
   const host = hosts.host(1)
   let cluster: TestCluster | undefined
   try {

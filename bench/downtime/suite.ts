@@ -18,7 +18,7 @@ export async function measureDowntime(flags: {
   readonly scenes: string
   readonly rounds: string
 }): Promise<readonly Row[]> {
-  const lacking = needs('cli', 'current-docker', 'nftables', 'conda', 'go')
+  const lacking = needs('cli', 'engine', 'nftables', 'conda', 'go')
   if (lacking !== false) throw new Error(`the suite downtime ${lacking}`)
   const chosen = flags.scenes.split(',')
   const unknown = chosen.find((name) => !allScenes.includes(name))

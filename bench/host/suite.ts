@@ -7,7 +7,7 @@ import { measureSteps, stepNames } from './steps.js'
 import { measureSampling } from './usage.js'
 import { measureEngineGrowth, measureWorkerGrowth, measureWorkerMemory } from './worker.js'
 
-const engines: Readonly<Record<string, EngineKind>> = { '20.10': 'docker', '28.5': 'docker-current' }
+const engines: Readonly<Record<string, EngineKind>> = { '20.10': 'docker-20', '28.5': 'docker' }
 const allSteps = [...stepNames, 'worker', 'growth', 'usage']
 
 /** The flags of the suite `host`, in the format of `parseArgs`. */

@@ -55,7 +55,7 @@ export async function withCluster<T extends Orchestrator>(
   source: string,
   work: (hosts: Hosts, orchestrator: T) => Promise<void>,
 ): Promise<void> {
-  const hosts = await Hosts.create(Array.from({ length: replicas }, () => ({ engine: 'docker-current' })))
+  const hosts = await Hosts.create(Array.from({ length: replicas }, () => ({ engine: 'docker' })))
   let orchestrator: T | undefined
   try {
     await Promise.all(hosts.all.map((host) => prepare(host, source)))

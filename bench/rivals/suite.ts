@@ -22,7 +22,7 @@ export async function measureRivals(flags: {
   readonly 'only-database': boolean
   readonly rounds: string
 }): Promise<readonly Row[]> {
-  const lacking = needs('cli', 'current-docker', 'nftables', 'conda', 'apt', 'go')
+  const lacking = needs('cli', 'engine', 'nftables', 'conda', 'apt', 'go')
   if (lacking !== false) throw new Error(`the suite rivals ${lacking}`)
   const names = flags.rivals.split(',')
   const turns = names.map((name) => {

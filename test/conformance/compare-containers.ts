@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { before, describe, test } from 'node:test'
-import { needOf, type DockerVersion } from '../lib/engines/docker-versions.js'
+import type { DockerVersion } from '../lib/engines/docker-versions.js'
 import { needs } from '../lib/needs.js'
 import { acceptedAs, acceptedFrom } from './accepted-differences.js'
 import { compareRuns, formatDifference, type Difference } from './compare.js'
@@ -22,7 +22,7 @@ async function run(opening: Promise<OpenTarget>): Promise<readonly Exchange[]> {
 
 export function describeContainers(version: DockerVersion): void {
   const title = `skepd makes the containers that dockerd ${version} in swarm mode makes`
-  describe(title, { skip: needs(needOf(version)) }, () => compareWith(version))
+  describe(title, { skip: needs('engine') }, () => compareWith(version))
 }
 
 function compareWith(version: DockerVersion): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { before, describe, test } from 'node:test'
 import { DockerCli } from '../lib/clients/docker-cli.js'
 import { Dockerd } from '../lib/engines/dockerd.js'
-import { needOf, type DockerVersion } from '../lib/engines/docker-versions.js'
+import type { DockerVersion } from '../lib/engines/docker-versions.js'
 import { DocumentedProxy } from '../lib/api/documented-proxy.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/cluster/skepd.js'
@@ -66,7 +66,7 @@ async function playAll(opening: Promise<OpenScenarioTarget>): Promise<ReadonlyMa
 
 export function describeScenarios(version: DockerVersion): void {
   const title = `the same scenarios on dockerd ${version} in swarm mode and on skepd`
-  describe(title, { skip: needs('cli', needOf(version)) }, () => compareWith(version))
+  describe(title, { skip: needs('cli', 'engine') }, () => compareWith(version))
 }
 
 function compareWith(version: DockerVersion): void {

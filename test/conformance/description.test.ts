@@ -42,7 +42,7 @@ const acceptedFaults: readonly AcceptedFault[] = [
   },
 ]
 
-test("skepd responds as Docker's API description says", { skip: needs('current-docker') }, async () => {
+test("skepd responds as Docker's API description says", { skip: needs('engine') }, async () => {
   const docker = readDockerDescription()
   const skepd = await openSimulated()
   const faults = new Set<string>()

@@ -25,7 +25,7 @@ export function writeRecording(version: DockerVersion, recording: Recording): vo
   writeFileSync(pathOf(version), `${JSON.stringify(recording, null, 1)}\n`)
 }
 
-/** Runs the script against a private dockerd, in about 30 seconds. Requires `engine` or `current-docker`. */
+/** Runs the script against a private dockerd, in about 30 seconds. Needs `engine`. */
 export async function recordDockerd(version: DockerVersion): Promise<Recording> {
   const dockerd = await openDockerd({ version })
   try {

@@ -11,7 +11,7 @@ import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
 import { readUnlockKey, readSwarmObjects } from '../../src/migrate/swarm-objects.js'
 import { systemFiles } from '../../src/env/system-files.js'
 import { DockerCli } from '../lib/clients/docker-cli.js'
-import { dockerVersions, needOf, type DockerVersion } from '../lib/engines/docker-versions.js'
+import { dockerVersions, type DockerVersion } from '../lib/engines/docker-versions.js'
 import { Dockerd } from '../lib/engines/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
@@ -20,7 +20,7 @@ const address = '10.200.0.2'
 
 describe("Docker's swarm", { concurrency: true }, () => {
   for (const version of dockerVersions)
-    it(`is read from dockerd ${version}`, { skip: needs('cli', needOf(version)), concurrency: 1 }, (t) =>
+    it(`is read from dockerd ${version}`, { skip: needs('cli', 'engine'), concurrency: 1 }, (t) =>
       check(t, version),
     )
 })

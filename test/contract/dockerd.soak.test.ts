@@ -11,7 +11,7 @@ import { readTaskData } from '../../src/migrate/host/containers.js'
 import { findObstacles } from '../../src/migrate/plan/obstacles.js'
 import { getHostname } from '../../src/migrate/swarm-objects.js'
 import { DockerCli } from '../lib/clients/docker-cli.js'
-import { dockerVersions, needOf } from '../lib/engines/docker-versions.js'
+import { dockerVersions } from '../lib/engines/docker-versions.js'
 import { Dockerd } from '../lib/engines/dockerd.js'
 import { anInventory, assertKeepsTasks, takeOver } from '../lib/fakes/imported-swarm.js'
 import { needs } from '../lib/needs.js'
@@ -23,7 +23,7 @@ executorSuite('dockerd 20.10', needs('engine'), () => dockerdBed('20.10'))
 
 for (const version of dockerVersions) {
   const name = `Skep takes over unusual objects of dockerd ${version}, and replaces none of their tasks`
-  test(name, { skip: needs('cli', needOf(version)) }, async (t) => {
+  test(name, { skip: needs('cli', 'engine') }, async (t) => {
     const dockerd = await Dockerd.start({ version })
     const docker = new DockerCli(dockerd.host)
     t.after(() => Promise.resolve(docker.dispose()).then(() => dockerd.stop()))

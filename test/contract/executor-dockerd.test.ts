@@ -28,4 +28,4 @@ executorSuite('Docker’s API of the simulated engine', false, simulatedApi, {
 })
 
 // `dockerd.soak.test.ts` has the older version.
-executorSuite('dockerd 28.5', needs('current-docker'), () => dockerdBed('28.5'))
+executorSuite('dockerd 28.5', needs('engine'), () => dockerdBed('28.5'))

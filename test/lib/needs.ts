@@ -6,7 +6,7 @@ import { networkTools } from './network/network-tools.js'
 import { online } from './runner/sandbox.js'
 
 /**
- * A requirement of a test. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
+ * A requirement of a test. `engine`: a private dockerd; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
  * docker CLI; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
@@ -19,7 +19,6 @@ import { online } from './runner/sandbox.js'
  */
 export type Need =
   | 'engine'
-  | 'current-docker'
   | 'current-tools'
   | 'netns'
   | 'nftables'
@@ -137,10 +136,10 @@ function lacking(need: Need): string | undefined {
     case 'engine':
       return (
         lacking('netns') ??
-        without('dockerd', 'containerd', 'docker-init', 'busybox', 'setpriv', 'mount', 'tar')
+        without('dockerd', 'containerd', 'docker-init', 'busybox', 'setpriv', 'mount', 'tar') ??
+        without('apt-get', 'dpkg-deb', 'flock') ??
+        failureOf(currentDockerUsr)
       )
-    case 'current-docker':
-      return lacking('engine') ?? without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(currentDockerUsr)
     case 'current-tools':
       return without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(() => networkTools('sid'))
     case 'podman':

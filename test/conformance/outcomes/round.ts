@@ -76,7 +76,7 @@ export function generateRound(rival: Rival, seed: number, scenes: number): Round
     act(later.includes('the node is removed') ? ['remove and deploy'] : usualActions),
   ]
   // Skep promises the swarm mode of a current Docker, which refuses `--live-restore`.
-  const engine = rival === 'compose' && inTurn([true, false, false]) ? 'docker' : 'docker-current'
+  const engine = rival === 'compose' && inTurn([true, false, false]) ? 'docker-20' : 'docker'
   const engineArgs =
     rival === 'compose' ? inTurn([['--live-restore'], [], ['--userland-proxy=false'], []]) : []
   return { rival, seed, engine, engineArgs, memoryMiB, steps }

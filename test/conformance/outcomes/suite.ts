@@ -61,7 +61,7 @@ export function testRound(
   round: Round,
   recordings: Recordings = { directory: transcripts, mayRecord: true },
 ): void {
-  const skip = needs('cli', 'engine', 'current-docker', 'nftables', 'registry', 'conda')
+  const skip = needs('cli', 'engine', 'nftables', 'registry', 'conda')
   test(`Skep does no worse than ${round.rival}, seed ${round.seed}`, { skip }, async (t) => {
     const expected = await outcomesOfRival(round, recordings)
     const differences = compare(round, expected, await playAndLog(round, expected))

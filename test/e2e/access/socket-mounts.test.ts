@@ -11,7 +11,7 @@ import { NetworkBed } from '../../lib/labs/network-bed.js'
 const socket = '/var/run/docker.sock'
 const idle = '--stop-signal KILL whoami sleep 10000'
 const fromSkep = /"Name":"Skep"/
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'netns', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'netns', 'nftables')
 
 /** Returns the response or error that a container gets from a socket. It works while skepd is down. */
 async function get(host: Host, container: string, target = socket, path = '/version'): Promise<string> {

@@ -45,7 +45,7 @@ volumes: { data: }`
 const relay = `const net = require('net'), [, path, host] = process.argv
 net.createServer((near) => require('stream').pipeline(near, net.connect(2376, host), near, () => {})).listen(path)`
 
-const skip = needs('cli', 'engine', 'current-docker', 'nftables', 'conda')
+const skip = needs('cli', 'engine', 'nftables', 'conda')
 
 test('a deployer on real engines', { skip }, async (t) => {
   const lab = await ImageLab.start([imageStores.classic, imageStores.containerd])

@@ -6,9 +6,9 @@ const disk = { diskMegabytes: 160, resources: ['bytes', 'inodes'] } as const
 // This store keeps each layer twice, so fewer deployments would fill the disk.
 describeSmallDisk("Docker's containerd store", {
   ...disk,
-  engine: 'docker-current',
+  engine: 'docker',
   args: ['--feature', 'containerd-snapshotter=true'],
-  skip: needs('current-docker'),
+  skip: needs('engine'),
   deployments: 14,
 })
 describeSmallDisk('Podman', { ...disk, engine: 'podman', skip: needs('podman'), deployments: 26 })

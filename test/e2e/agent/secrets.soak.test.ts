@@ -13,15 +13,15 @@ import { Skepd, type SkepdOptions } from '../../lib/cluster/skepd.js'
 const secret = 'correct-horse'
 const create = 'service create -q -d --no-resolve-image --stop-signal SIGKILL'
 
-suite('secrets on a node', { skip: needs('cli', 'engine', 'current-docker', 'podman') }, () => {
+suite('secrets on a node', { skip: needs('cli', 'engine', 'podman') }, () => {
   let hosts: Hosts
   let cluster: TestCluster
 
   before(async () => {
     for (const file of ['subuid', 'subgid']) writeFileSync(`/etc/${file}`, 'daemon:200000:65536\n')
     hosts = await Hosts.create([
-      { engine: 'docker', args: ['--userns-remap', 'daemon'] },
-      { engine: 'docker-current' },
+      { engine: 'docker-20', args: ['--userns-remap', 'daemon'] },
+      { engine: 'docker' },
       { engine: 'podman' },
     ])
     chmodSync(hosts.host(1).dir, 0o711)

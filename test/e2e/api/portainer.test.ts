@@ -16,10 +16,7 @@ import { Skepd } from '../../lib/cluster/skepd.js'
 
 /** No distribution packages the agent, so you must put its program into your PATH. */
 const agent = findProgram('portainer-agent') ?? ''
-const skip =
-  agent === ''
-    ? 'skipped: needs portainer-agent'
-    : needs('cli', 'engine', 'current-docker', 'netns', 'nftables')
+const skip = agent === '' ? 'skipped: needs portainer-agent' : needs('cli', 'engine', 'netns', 'nftables')
 
 const stack = `version: '3.2'
 services:
@@ -62,7 +59,7 @@ async function startAsDockerd(host: Host): Promise<string> {
 }
 
 test("Portainer's agent works with skepd beside the engine, and in its place", { skip }, async (t) => {
-  const hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker' }])
+  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker-20' }])
   t.after(() => hosts.stop())
   for (const host of hosts.all)
     await host.exec('sh', '-ec', 'mount -t tmpfs tmpfs /var/lib; mkdir -p /var/lib/docker/volumes')

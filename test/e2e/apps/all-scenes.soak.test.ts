@@ -2,6 +2,6 @@ import { describeApps } from './suite.js'
 
 describeApps('all applications on Skep, with three different engines', 'long', {
   orchestrator: 'skep',
-  engines: ['docker', 'docker-current', 'podman'],
+  engines: ['docker-20', 'docker', 'podman'],
   managers: 1,
 })

@@ -41,10 +41,10 @@ services:
     volumes: [/var/run/docker.sock:/var/run/docker.sock]
 volumes: { pages: }
 `
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'apt', 'conda', 'compose-v1')
+const skip = needs('cli', 'engine', 'podman', 'nftables', 'apt', 'conda', 'compose-v1')
 
 test('tools for Compose projects', { skip }, async (t) => {
-  const cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker' }], {
+  const cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker-20' }], {
     args: laptopFlags,
   })
   t.after(() => cluster.stop())
@@ -149,7 +149,7 @@ test('tools for Compose projects', { skip }, async (t) => {
     })
 })
 
-for (const engine of ['docker', 'podman'] as const)
+for (const engine of ['docker-20', 'podman'] as const)
   test(`a container stops and starts by its name on ${engine}`, { skip }, async (t) => {
     const cluster = await TestCluster.swarm([{ engine }], { args: laptopFlags })
     t.after(() => cluster.stop())

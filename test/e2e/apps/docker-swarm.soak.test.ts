@@ -2,6 +2,6 @@ import { describeApps } from './suite.js'
 
 describeApps("applications on Docker's own swarm", 'long', {
   orchestrator: 'docker',
-  engines: ['docker-current', 'docker-current', 'docker-current'],
+  engines: ['docker', 'docker', 'docker'],
   managers: 1,
 })

@@ -73,14 +73,14 @@ function jupyterArchive(): string {
 
 describe(
   'programs with the socket, on two hosts',
-  { skip: needs('cli', 'current-docker', 'nftables', 'conda') },
+  { skip: needs('cli', 'engine', 'nftables', 'conda') },
   () => {
     let hosts: Hosts
     let cluster: TestCluster
     let laptop: Laptop
 
     before(async () => {
-      cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker-current' }], {
+      cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker' }], {
         args: laptopFlags,
       })
       hosts = cluster.hosts

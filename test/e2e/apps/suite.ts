@@ -39,7 +39,7 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
   const ofSkep = options.orchestrator === 'skep' ? [discovery] : []
   const scenes = form === 'long' ? [...usual, ...variants, ...ofSkep] : usual
   const skip =
-    needs('cli', 'current-docker', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
+    needs('cli', 'engine', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
     (options.engines.includes('podman') && needs('podman'))
 
   describe(title, { skip }, () => {

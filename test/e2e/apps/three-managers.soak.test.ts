@@ -2,6 +2,6 @@ import { describeApps } from './suite.js'
 
 describeApps('applications on Skep, with three managers', 'short', {
   orchestrator: 'skep',
-  engines: ['docker-current', 'docker-current', 'docker-current'],
+  engines: ['docker', 'docker', 'docker'],
   managers: 3,
 })

@@ -12,7 +12,7 @@ import { startUi } from '../../lib/clients/ui-process.js'
 import { firstSeed } from '../../sim/seeds.js'
 
 const [docker, podman] = [2, 3]
-const skip = needs('cli', 'current-docker', 'podman', 'nftables', 'conda', 'chromium')
+const skip = needs('cli', 'engine', 'podman', 'nftables', 'conda', 'chromium')
 
 suite('backups on workers with Docker and Podman', { skip }, () => {
   const lab = new BackupLab()
@@ -32,7 +32,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
   let tree: string
 
   before(async () => {
-    await lab.boot([{ engine: 'docker' }, { engine: 'docker-current' }, { engine: 'podman' }])
+    await lab.boot([{ engine: 'docker-20' }, { engine: 'docker' }, { engine: 'podman' }])
     await lab.cluster.init(1, ['--availability', 'drain'])
     for (const number of [docker, podman]) await lab.cluster.join(number, 'worker')
     await lab.hosts.host(docker).docker.ok('volume create data')

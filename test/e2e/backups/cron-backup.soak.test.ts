@@ -10,13 +10,13 @@ import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
 const [, example = ''] = /```yaml\n(.*?)```/s.exec(readFileSync('docs/cron.md', 'utf8')) ?? []
-const skip = needs('cli', 'current-docker', 'nftables', 'apt')
+const skip = needs('cli', 'engine', 'nftables', 'apt')
 
 test(
   'the pg_dump of docs/cron.md runs on schedule, and follows the volume of its database',
   { skip },
   async (t) => {
-    const cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker' }], {
+    const cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine: 'docker-20' }], {
       async prepare({ all }) {
         await Promise.all(all.map(({ socketPath }) => importAppImage(socketPath, 'postgres')))
         for (const { docker } of all) await docker.ok('tag postgres postgres:15')

@@ -61,7 +61,7 @@ const stack = {
 
 suite(
   'databases that outlive their host',
-  { skip: needs('cli', 'current-docker', 'nftables', 'conda', 'apt') },
+  { skip: needs('cli', 'engine', 'nftables', 'conda', 'apt') },
   () => {
     const lab = new BackupLab()
     const query = (name: Name, sql: string) =>
@@ -88,11 +88,7 @@ suite(
     }
 
     before(async () => {
-      await lab.boot([
-        { engine: 'docker' },
-        { engine: 'docker-current', hasDisk: true },
-        { engine: 'docker' },
-      ])
+      await lab.boot([{ engine: 'docker-20' }, { engine: 'docker', hasDisk: true }, { engine: 'docker-20' }])
       await lab.cluster.init()
       for (const { socketPath } of lab.hosts.all)
         for (const name of names) await importAppImage(socketPath, name)

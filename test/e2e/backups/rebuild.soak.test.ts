@@ -36,12 +36,12 @@ function amcheckArchive(): string {
   })
 }
 
-const skip = needs('cli', 'current-docker', 'nftables', 'apt', 'conda')
+const skip = needs('cli', 'engine', 'nftables', 'apt', 'conda')
 test('docs/backups.md brings back a site whose three hosts were destroyed', { skip }, async (t) => {
   const lab = new BackupLab()
   t.after(() => lab.stop())
   const bootHosts = async () => {
-    await lab.boot([{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }])
+    await lab.boot([{ engine: 'docker' }, { engine: 'docker-20' }, { engine: 'docker-20' }])
     // These hosts have no registry to pull it from.
     for (const { socketPath, docker } of lab.hosts.all) {
       await importAppImage(socketPath, 'postgres')

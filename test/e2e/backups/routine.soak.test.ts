@@ -24,7 +24,7 @@ open('stopped', 'w').close()
 `
 const server = `sh -c 'trap "touch /d/stopping; until [ -e /d/stopped ]; do sleep 0.1; done; exit" TERM; sleep 9999 & wait'`
 const skip =
-  needs('cli', 'current-docker', 'podman', 'nftables', 'conda') ||
+  needs('cli', 'engine', 'podman', 'nftables', 'conda') ||
   (!findProgram('python3') && 'skipped: needs python3')
 
 suite('backups of odd data, and through routine work', { skip }, () => {
@@ -42,7 +42,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
   const killed = '--stop-signal KILL'
 
   before(async () => {
-    await lab.boot([{ engine: 'docker-current' }, { engine: 'podman' }])
+    await lab.boot([{ engine: 'docker' }, { engine: 'podman' }])
     await lab.cluster.init(1, ['--autolock'])
     await lab.cluster.join(2, 'worker')
     await lab.run(target)

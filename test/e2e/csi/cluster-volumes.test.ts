@@ -13,8 +13,7 @@ import { Skepd } from '../../lib/cluster/skepd.js'
 
 /** No distribution packages Kubernetes' host-path driver, so you must put its program into your PATH. */
 const driver = findProgram('hostpathplugin') ?? ''
-const skip =
-  driver === '' ? 'skipped: needs hostpathplugin' : needs('cli', 'engine', 'current-docker', 'nftables')
+const skip = driver === '' ? 'skipped: needs hostpathplugin' : needs('cli', 'engine', 'nftables')
 
 const stack = `services:
   db:
@@ -63,7 +62,7 @@ function mounts({ dir }: Host): number {
 /** Goes through the life cycle of a volume on two hosts. @returns what a user sees on the way. */
 async function lifeCycle(t: TestContext, swarm: 'docker' | 'skep'): Promise<Record<string, unknown>> {
   const storage = mkdtempSync(join(tmpdir(), 'skep-storage-'))
-  const hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker-current' }])
+  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
   t.after(() => hosts.stop().then(() => rmSync(storage, { recursive: true })))
   const [one, two] = [hosts.host(1), hosts.host(2)]
   await hosts.startEngines()

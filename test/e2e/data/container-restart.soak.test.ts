@@ -10,9 +10,9 @@ const rounds = 15
 /** Serves its host name, and leaves a file if another container has written since its own last write. */
 const writer = `trap 'exit 0' TERM; httpd -h /etc
 while hostname >/data/last; do sleep 0.1; grep -q $(hostname) /data/last || touch /data/two-writers; done`
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 
-for (const engine of ['docker', 'docker-current', 'podman'] as const) {
+for (const engine of ['docker-20', 'docker', 'podman'] as const) {
   test(`a task survives 'docker restart' of its container on ${engine}`, { skip }, async (t) => {
     const cluster = await TestCluster.swarm([{ engine }])
     t.after(() => cluster.stop())

@@ -4,7 +4,7 @@ import { eventually } from '../../lib/eventually.js'
 import { ImageLab, imageStores } from '../../lib/labs/image-lab.js'
 import { needs } from '../../lib/needs.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'nftables')
+const skip = needs('cli', 'engine', 'nftables')
 const create = 'service create -d --no-resolve-image --network app --stop-signal KILL'
 const published = [8080, 8081]
 

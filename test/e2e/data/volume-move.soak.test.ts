@@ -19,14 +19,14 @@ import { firstSeed } from '../../sim/seeds.js'
 
 const [manager, docker, podman] = [1, 2, 3]
 const tlsPipe = fileURLToPath(new URL('../../lib/network/tls-pipe-process.js', import.meta.url))
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 
 suite('volumes move between a worker with Docker and one with Podman', { skip }, () => {
   let hosts: Hosts
   let cluster: TestCluster
 
   before(async () => {
-    hosts = await Hosts.create([{}, { engine: 'docker-current' }, { engine: 'podman' }])
+    hosts = await Hosts.create([{}, { engine: 'docker' }, { engine: 'podman' }])
     const workers = hosts.all.slice(1)
     await hosts.startEngines()
     cluster = await TestCluster.start(hosts.all)

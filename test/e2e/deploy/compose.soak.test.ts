@@ -54,10 +54,9 @@ function run(
 
 test(
   'docker compose up: three managers and two workers',
-  { skip: needs('current-docker', 'cli', 'conda') },
+  { skip: needs('engine', 'cli', 'conda') },
   async (t) => {
     const dockerd = await Dockerd.start({
-      version: '28.5',
       args: ['--feature', 'containerd-snapshotter=true'],
     })
     t.after(() => dockerd.stop())

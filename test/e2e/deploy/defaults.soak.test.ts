@@ -11,11 +11,11 @@ import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { condaProgram } from '../../lib/images/packages.js'
 
-const skip = needs('cli', 'current-docker', 'podman', 'nftables', 'apt', 'conda')
+const skip = needs('cli', 'engine', 'podman', 'nftables', 'apt', 'conda')
 type Tool = 'compose' | 'skep'
 
 /** Starts a swarm of one host. Each tool's project is named after the tool. */
-async function startHost(t: TestContext, engine: 'docker-current' | 'podman') {
+async function startHost(t: TestContext, engine: 'docker' | 'podman') {
   const program = condaProgram('docker-compose', '2.40')
   const cluster = await TestCluster.swarm([{ engine }], { args: laptopFlags })
   t.after(() => cluster.stop())
@@ -57,7 +57,7 @@ const server = (megabytes: number) =>
   shell(`mkfifo /f; (head -c1 /f; httpd -h /etc) & exec dd if=/dev/zero bs=${megabytes}M 1<>/f`)
 
 test('an update overlaps only for clients, and within the memory', { skip }, async (t) => {
-  const { host, laptop, compose, container, inside, up } = await startHost(t, 'docker-current')
+  const { host, laptop, compose, container, inside, up } = await startHost(t, 'docker')
   const limit = (megabytes: number) => {
     const v1 = join('/sys/fs/cgroup/memory', cgroupParent(host.dir), 'memory.limit_in_bytes')
     const v2 = join('/sys/fs/cgroup', cgroupParent(host.dir), 'memory.max')
@@ -112,7 +112,7 @@ test('an update overlaps only for clients, and within the memory', { skip }, asy
   })
 })
 
-for (const engine of ['docker-current', 'podman'] as const) {
+for (const engine of ['docker', 'podman'] as const) {
   test(`scripts end, PostgreSQL returns, and a broker keeps its name on ${engine}`, { skip }, async (t) => {
     const { host, laptop, skepd, container, inside, up } = await startHost(t, engine)
     await importAppImage(host.socketPath, 'postgres')

@@ -13,7 +13,7 @@ const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
 
 describe(
   'the example of docs/deploy.md, from a laptop and without a registry',
-  { skip: needs('cli', 'current-docker', 'nftables', 'apt') },
+  { skip: needs('cli', 'engine', 'nftables', 'apt') },
   () => {
     let hosts: Hosts
     let cluster: TestCluster
@@ -45,7 +45,7 @@ describe(
 
     before(async () => {
       cluster = await TestCluster.swarm(
-        [{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }],
+        [{ engine: 'docker' }, { engine: 'docker-20' }, { engine: 'docker-20' }],
         {
           managers: 3,
           args: laptopFlags,

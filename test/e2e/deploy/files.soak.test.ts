@@ -17,7 +17,7 @@ const numbers = [1, 2, 3]
 
 describe(
   'skep deploy with files and builds, on three engines',
-  { skip: needs('cli', 'current-docker', 'podman', 'nftables', 'apt') },
+  { skip: needs('cli', 'engine', 'podman', 'nftables', 'apt') },
   () => {
     let hosts: Hosts
     let cluster: TestCluster
@@ -44,8 +44,8 @@ describe(
 
     before(async () => {
       hosts = await Hosts.create([
-        { engine: 'docker-current', args: ['--feature', 'containerd-snapshotter=true'] },
-        { engine: 'docker' },
+        { engine: 'docker', args: ['--feature', 'containerd-snapshotter=true'] },
+        { engine: 'docker-20' },
         { engine: 'podman' },
       ])
       disks = mkdtempSync(join(tmpdir(), 'skep-disks-'))

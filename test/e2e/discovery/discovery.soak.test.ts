@@ -12,7 +12,7 @@ const socket = '/var/run/docker.sock'
 const create = 'service create -d --no-resolve-image --mode global --stop-signal KILL'
 const label = 'skep.api=discover'
 const idle = 'whoami sleep 10000'
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'netns', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'netns', 'nftables')
 
 suite('tasks with skep.api=discover, on every engine', { skip }, () => {
   let bed: NetworkBed

@@ -8,7 +8,7 @@ import { FaultyNode } from '../../lib/cluster/faulty-node.js'
 import { ImageLab } from '../../lib/labs/image-lab.js'
 import { needs } from '../../lib/needs.js'
 
-const skip = needs('engine', 'current-docker', 'cli', 'apt', 'socket-activation')
+const skip = needs('engine', 'cli', 'apt', 'socket-activation')
 const RestartPolicy = { Condition: 'on-failure', Delay: 0 }
 const postgres = {
   Image: 'postgres:latest',

@@ -5,9 +5,9 @@ import { needs } from '../../lib/needs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 import { session } from './session.js'
 
-const skip = needs('cli', 'current-docker')
+const skip = needs('cli', 'engine')
 test('a session with the stock CLI on the current Docker', { skip }, async (t) => {
-  const dockerd = await Dockerd.start({ version: '28.5' })
+  const dockerd = await Dockerd.start()
   t.after(() => dockerd.stop())
   await dockerd.importBusybox('busybox:latest', 'busybox:other')
   const skepd = await Skepd.start({ engine: dockerd.host })

@@ -10,11 +10,11 @@ const port = 8000
 
 suite(
   'hosts with different engines on one switch',
-  { skip: needs('cli', 'engine', 'current-docker', 'podman', 'nftables') },
+  { skip: needs('cli', 'engine', 'podman', 'nftables') },
   () => {
     let hosts: Hosts
     before(async () => {
-      hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker-current' }, { engine: 'podman' }])
+      hosts = await Hosts.create([{ engine: 'docker-20' }, { engine: 'docker' }, { engine: 'podman' }])
     })
     after(() => hosts.stop())
 

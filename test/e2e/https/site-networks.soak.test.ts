@@ -6,10 +6,10 @@ import { eventually } from '../../lib/eventually.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'nftables')
+const skip = needs('cli', 'engine', 'nftables')
 const replicas = 4
 
-for (const engine of ['docker', 'docker-current'] as const) {
+for (const engine of ['docker-20', 'docker'] as const) {
   test(`a site on ${engine} outlasts restarts of the engine, and reuses addresses`, { skip }, async (t) => {
     const hosts = await Hosts.create([{ engine }])
     const host = hosts.host(1)

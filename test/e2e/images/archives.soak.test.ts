@@ -7,7 +7,7 @@ import { Laptop } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 const large = 'head -c 8000000 /dev/urandom'
 
 suite('engines that cannot reach skepd, as in Docker Desktop', { skip }, () => {

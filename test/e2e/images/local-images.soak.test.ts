@@ -6,7 +6,7 @@ import { Laptop } from '../../lib/hosts/laptop.js'
 import { needs } from '../../lib/needs.js'
 import { Registry } from '../../lib/servers/registry.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 const large = 'head -c 8000000 /dev/urandom'
 
 suite('images are copied between the classic store, the containerd store and Podman', { skip }, () => {

@@ -10,7 +10,7 @@ import { Registry } from '../../lib/servers/registry.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { whoamiArchive } from '../../lib/images/whoami.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'registry')
+const skip = needs('cli', 'engine', 'podman', 'nftables', 'registry')
 const registryHost = '10.201.0.1:5000'
 const [manager, classic, containerd, podman] = [1, 2, 3, 4]
 const workers = [classic, containerd, podman]

@@ -8,7 +8,7 @@ import { needs } from '../../lib/needs.js'
 import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { firstSeed } from '../../sim/seeds.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 const [builder, receiver] = [1, 2]
 
 for (const [index, [store, options]] of Object.entries(imageStores).entries()) {

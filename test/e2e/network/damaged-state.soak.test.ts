@@ -6,7 +6,7 @@ import { eventually } from '../../lib/eventually.js'
 import { NetworkBed } from '../../lib/labs/network-bed.js'
 import { needs } from '../../lib/needs.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 
 test('ports and names work again after skepd has started with damaged state files', { skip }, async (t) => {
   const bed = await NetworkBed.create()

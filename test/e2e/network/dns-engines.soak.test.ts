@@ -1,4 +1,4 @@
 import { testNames } from './dns.js'
 
-testNames('docker')
-testNames('docker-current', 'docker')
+testNames('docker-20')
+testNames('docker', 'docker')

@@ -1,4 +1,4 @@
 import { testNames } from './dns.js'
 
-testNames('docker-current')
+testNames('docker')
 testNames('podman')

@@ -8,7 +8,7 @@ import { eventually } from '../../lib/eventually.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 
 /** Defines the test of name look-ups in the containers of one engine. `docker` is the engine's own swarm mode. */
 export function testNames(engine: EngineKind, swarm: 'skep' | 'docker' = 'skep'): void {
@@ -19,7 +19,7 @@ export function testNames(engine: EngineKind, swarm: 'skep' | 'docker' = 'skep')
 
 /** The host has `ndots:2` and a resolver on its loopback interface. The current Docker uses a different resolver. */
 async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'docker'): Promise<void> {
-  const hasOwnServer = engine === 'docker-current'
+  const hasOwnServer = engine === 'docker'
   const hosts = await Hosts.create([{ engine, args: hasOwnServer ? ['--dns', '10.201.0.254'] : [] }])
   let cluster: TestCluster | undefined
   t.after(async () => {
@@ -199,8 +199,7 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
     if (engine !== 'podman') {
       // The control: a container that shares a site's engine network.
       const shared = (await engineNetworks()).find((name) => name.endsWith(slotted.name.split('.')[2] ?? ''))
-      const address =
-        engine === 'docker-current' ? 'ip=10.71.0.200' : 'driver-opt=skep.address=10.71.0.200/24'
+      const address = engine === 'docker' ? 'ip=10.71.0.200' : 'driver-opt=skep.address=10.71.0.200/24'
       const network = `name=${shared},${address}`
       await host.docker.ok(`run -d --name sharing --network ${network} busybox sleep 9999`)
       const sharing = await peerIn('sharing')

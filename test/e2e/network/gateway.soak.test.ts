@@ -9,7 +9,7 @@ import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+const skip = needs('cli', 'engine', 'podman', 'nftables')
 const ownGateway = '--subnet 10.99.0.0/24 -o com.docker.network.driver.mtu=1400 docker_gwbridge'
 
 /** Starts a swarm of one host, with the attachable network `app`. `prepare` runs before skepd starts. */
@@ -70,7 +70,7 @@ async function takeSubnet({ docker }: Host, subnet: string): Promise<void> {
 
 const gatewayOn = (host: Host) => host.run('ip -4 addr show docker_gwbridge')
 
-for (const engine of ['docker', 'docker-current'] as const) {
+for (const engine of ['docker-20', 'docker'] as const) {
   suite(`docker_gwbridge on ${engine}`, { skip }, () => {
     test('gets another subnet if its default one was taken', async (t) => {
       const { host, deploy, isPublished, doctor } = await start(t, engine)
@@ -136,7 +136,7 @@ for (const engine of ['docker', 'docker-current'] as const) {
 }
 
 test('the doctor tries to reach the outside over IPv6 if docker_gwbridge has IPv6', { skip }, async (t) => {
-  const { host, docker, deploy, doctor } = await start(t, 'docker-current', (one) =>
+  const { host, docker, deploy, doctor } = await start(t, 'docker', (one) =>
     one.docker.ok(`network create --ipv6 --subnet fd99::/64 ${ownGateway}`),
   )
   const ping = `exec ${await deploy()} ping -c1 -W1 fd77::fe`

@@ -27,7 +27,7 @@ ls /proc/*/exe 2>/dev/null | while read -r exe; do readlink "$exe" || true; done
 
 suite(
   'a host that has left its swarm',
-  { skip: needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'wireguard') },
+  { skip: needs('cli', 'engine', 'podman', 'nftables', 'wireguard') },
   () => {
     let hosts: Hosts
     let cluster: TestCluster
@@ -44,7 +44,7 @@ suite(
         .join('\n')
     }
     before(async () => {
-      hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker-current' }, { engine: 'podman' }])
+      hosts = await Hosts.create([{ engine: 'docker-20' }, { engine: 'docker' }, { engine: 'podman' }])
       await hosts.startEngines()
       await hosts
         .host(2)

@@ -7,7 +7,7 @@ import { needs } from '../../lib/needs.js'
 import type { LoadReport, TrafficClient } from '../../lib/network/traffic.js'
 import { NetworkBed } from '../../lib/labs/network-bed.js'
 
-export const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+export const skip = needs('cli', 'engine', 'podman', 'nftables')
 
 const port = 8080
 /** Long enough for a busy machine. Only lost connections reach this timeout. */

@@ -4,7 +4,7 @@ import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { NetworkBed } from '../../lib/labs/network-bed.js'
 
-const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'wireguard')
+const skip = needs('cli', 'engine', 'podman', 'nftables', 'wireguard')
 
 test('every kind of network works on every engine over links with an MTU of 1280', { skip }, async (t) => {
   const bed = await NetworkBed.create()

@@ -28,7 +28,7 @@ interface Client {
 
 suite(
   'the network between hosts with different engines',
-  { skip: needs('cli', 'engine', 'current-docker', 'podman', 'nftables') },
+  { skip: needs('cli', 'engine', 'podman', 'nftables') },
   () => {
     let bed: NetworkBed
     before(async () => {

@@ -7,7 +7,7 @@ import type { Host, HostOptions } from '../../lib/hosts/host.js'
 import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 
-export const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+export const skip = needs('cli', 'engine', 'podman', 'nftables')
 export const port = 8080
 
 /** A manager and two workers with different engines. Each runs a task of `web`, which responds with its node's name. */
@@ -22,8 +22,8 @@ export class RecoveryBed {
 
   static async create(): Promise<RecoveryBed> {
     const hosts: readonly HostOptions[] = [
-      { engine: 'docker', hasDisk: true },
-      { engine: 'docker-current', args: ['--live-restore'], hasDisk: true },
+      { engine: 'docker-20', hasDisk: true },
+      { engine: 'docker', args: ['--live-restore'], hasDisk: true },
       { engine: 'podman', hasDisk: true },
     ]
     const engines = ['auto', undefined, 'auto']

@@ -1,3 +1,3 @@
 import { describeStandalone } from './standalone.js'
 
-describeStandalone({ orchestrator: 'docker', engine: 'docker-current', role: 'worker' })
+describeStandalone({ orchestrator: 'docker', engine: 'docker', role: 'worker' })

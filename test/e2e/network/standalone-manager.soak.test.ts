@@ -1,3 +1,3 @@
 import { describeStandalone } from './standalone.js'
 
-describeStandalone({ orchestrator: 'skep', engine: 'docker', role: 'manager' })
+describeStandalone({ orchestrator: 'skep', engine: 'docker-20', role: 'manager' })

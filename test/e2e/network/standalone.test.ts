@@ -1,3 +1,3 @@
 import { describeStandalone } from './standalone.js'
 
-describeStandalone({ orchestrator: 'skep', engine: 'docker-current', role: 'worker' })
+describeStandalone({ orchestrator: 'skep', engine: 'docker', role: 'worker' })

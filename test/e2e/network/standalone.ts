@@ -32,14 +32,7 @@ interface Container {
 
 /** Defines the tests for the life cycle of standalone containers in attachable networks. */
 export function describeStandalone({ orchestrator, engine, role }: StandaloneOptions): void {
-  const skip = needs(
-    'cli',
-    'engine',
-    'current-docker',
-    'nftables',
-    'conda',
-    engine === 'podman' ? 'podman' : 'engine',
-  )
+  const skip = needs('cli', 'engine', 'nftables', 'conda', engine === 'podman' ? 'podman' : 'engine')
   suite(`standalone containers on a ${role} of ${orchestrator}, with ${engine}`, { skip }, () => {
     let hosts: Hosts
     let host: Host
@@ -50,7 +43,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
     let networkId: string
 
     before(async () => {
-      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine }])
+      hosts = await Hosts.create([{ engine: 'docker' }, { engine }])
       await hosts.startEngines()
       if (orchestrator === 'skep') cluster = await TestCluster.start(hosts.all)
       const first = hosts.host(1)

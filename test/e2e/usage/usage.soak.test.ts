@@ -10,7 +10,7 @@ import type { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
-const engines = ['docker', 'docker-current', 'podman'] as const
+const engines = ['docker-20', 'docker', 'podman'] as const
 /** Holds 64 MiB, and uses all the CPU time that it gets. */
 const load = 'dd if=/dev/zero of=/dev/null bs=64M'
 

@@ -5,16 +5,20 @@ import { unpackDebian } from '../images/debian-packages.js'
 import { networkTools } from '../network/network-tools.js'
 import { online } from '../runner/sandbox.js'
 
+/** Debian's version of the engine. The recordings in `test/conformance` come from it, so record them again to raise it. */
+const version = '28.5.2+dfsg4-5'
+
 /**
  * Returns the `/usr` of a current Docker engine (from Debian sid), and unpacks it on first use. Its programs work when
  * it is mounted over the `/usr` of a Debian machine.
  * @throws if the packages cannot be fetched.
  */
 export function currentDockerUsr(): string {
-  const directory = unpackDebian('docker', {
+  const directory = unpackDebian(`docker-${version}`, {
     suite: 'sid',
-    packages: ['docker.io', 'iptables', 'procps'],
-    alone: ['golang-github-docker-docker-dev'],
+    packages: [`docker.io=${version}`, 'iptables', 'procps'],
+    alone: [`golang-github-docker-docker-dev=${version}`],
+    snapshot: '20270104T000000Z',
   })
   return join(directory, 'usr')
 }

@@ -20,7 +20,7 @@ export interface DockerdOptions {
   readonly here?: true
   /** Passes dockerd its socket as systemd does, so that requests wait while it is down. Needs `socket-activation`. */
   readonly isActivated?: true
-  /** Default: the installed one. */
+  /** Default: the current Docker. */
   readonly version?: DockerVersion
 }
 
@@ -86,7 +86,9 @@ export class Dockerd {
       '-c',
       loop,
       join(dir, killedFile),
-      ...(options.version === '28.5' ? currentDockerd(args) : [findProgram('dockerd') ?? 'dockerd', ...args]),
+      ...(options.version === '20.10'
+        ? [findProgram('dockerd') ?? 'dockerd', ...args]
+        : currentDockerd(args)),
     ])
     const dockerd = new Dockerd(dir, process)
     try {

@@ -4,8 +4,8 @@ import { currentDockerd } from './current-docker.js'
 import { cgroupParent } from './dockerd.js'
 import { findProgram } from '../needs.js'
 
-/** `docker` and `podman` are the installed engines. `docker-current` comes from Debian sid. */
-export type EngineKind = 'docker' | 'docker-current' | 'podman'
+/** `docker` is the pinned current Docker, which tests use by default. The variants are the machine's own engines. */
+export type EngineKind = 'docker' | 'docker-20' | 'podman'
 
 export interface EngineCommand {
   readonly line: readonly [command: string, ...args: string[]]
@@ -62,7 +62,7 @@ export function engineCommand(kind: EngineKind, dir: string, args: readonly stri
     'cgroup-parent': cgroupParent(dir),
   }
   const dockerd = [...asArgs(flags), ...args]
-  const isCurrent = kind === 'docker-current'
+  const isCurrent = kind === 'docker'
   return {
     line: isCurrent ? currentDockerd(dockerd) : [findProgram('dockerd') ?? 'dockerd', ...dockerd],
     env: {},

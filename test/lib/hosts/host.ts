@@ -84,7 +84,7 @@ export class Host implements Site {
     this.#switch.connect(this.number, this.#machine.initPid)
     const { gateway, gateway6 } = this.#switch
     const usual = this.#options.engine === 'podman' ? 'podman/podman.sock' : 'docker.sock'
-    const usesNftables = this.#options.engine === 'docker-current' && dockerUsesNftables()
+    const usesNftables = this.#options.engine === 'docker' && dockerUsesNftables()
     const lines = [
       `ip addr add ${this.address}/24 dev eth0`,
       `ip addr add ${this.address6}/64 dev eth0 nodad`,

@@ -27,7 +27,12 @@ fetch() {
     -o Acquire::Languages=none -o Acquire::Check-Valid-Until=false "$@"
 }
 fetch update
-fetch install --download-only $3
+if ! fetch install --download-only $3; then
+  [ -n "$6" ] || exit 1
+  echo "deb [signed-by=$keys] http://snapshot.debian.org/archive/debian/$6 $2 main" >sources.list
+  fetch update
+  fetch install --download-only $3
+fi
 [ -z "$4" ] || (cd archives && fetch download $4)
 for package in archives/*.deb; do dpkg-deb --extract "$package" root; done
 for tool in iptables ip6tables; do
@@ -46,6 +51,8 @@ export interface DebianPackages {
   readonly alone?: readonly string[]
   /** Debian's name, such as `arm64`. Default: this machine's. */
   readonly architecture?: string
+  /** For `NAME=VERSION`: a time at which the suite had it. If the mirror has moved on, snapshot.debian.org serves it. */
+  readonly snapshot?: string
 }
 
 /**
@@ -55,11 +62,11 @@ export interface DebianPackages {
  */
 export function unpackDebian(
   name: string,
-  { suite, packages, alone = [], architecture = '' }: DebianPackages,
+  { suite, packages, alone = [], architecture = '', snapshot = '' }: DebianPackages,
 ): string {
   const directory = join(cacheDirectory(), `${name}-${suite}`)
   if (existsSync(directory)) return directory
-  const args = [directory, suite, packages.join(' '), alone.join(' '), architecture]
+  const args = [directory, suite, packages.join(' '), alone.join(' '), architecture, snapshot]
   const done = spawnSync(...online('flock', `${directory}.lock`, 'sh', '-euc', script, 'sh', ...args), {
     encoding: 'utf8',
     env: { ...process.env, LC_ALL: 'C' },

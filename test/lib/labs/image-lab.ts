@@ -13,8 +13,8 @@ export const localFlags = '--no-resolve-image -l skep.image=local --stop-signal 
 
 /** One host for each image store. */
 export const imageStores = {
-  classic: { engine: 'docker' },
-  containerd: { engine: 'docker-current', args: ['--feature', 'containerd-snapshotter=true'] },
+  classic: { engine: 'docker-20' },
+  containerd: { engine: 'docker', args: ['--feature', 'containerd-snapshotter=true'] },
   podman: { engine: 'podman' },
 } as const satisfies Record<string, HostOptions>
 

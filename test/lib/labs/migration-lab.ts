@@ -22,7 +22,7 @@ export interface MigrationLabOptions {
 
 export type Product = 'Docker' | 'Skep'
 
-export const migrationNeeds: readonly Need[] = ['debian', 'packages', 'current-docker', 'apt', 'conda']
+export const migrationNeeds: readonly Need[] = ['debian', 'packages', 'engine', 'apt', 'conda']
 export const page = 'welcome to the shop'
 export const password = 'a-password-that-no-file-may-show'
 

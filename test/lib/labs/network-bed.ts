@@ -36,8 +36,8 @@ export class NetworkBed {
     const insecure = ['--insecure-registry', outsideRegistry]
     const hosts: readonly HostOptions[] = [
       // This engine needs `--ip6tables` for IPv6 traffic from containers in its own networks.
-      { engine: 'docker', args: ['--experimental', '--ip6tables', ...insecure] },
-      { engine: 'docker-current', args: insecure, hasDisk: secondHasDisk },
+      { engine: 'docker-20', args: ['--experimental', '--ip6tables', ...insecure] },
+      { engine: 'docker', args: insecure, hasDisk: secondHasDisk },
       { engine: 'podman' },
     ]
     const managers = role === 'manager' ? hosts.length : 1

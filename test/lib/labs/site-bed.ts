@@ -26,15 +26,7 @@ import { Pebble } from '../servers/pebble.js'
 import { usesShippedImages } from '../images/shipped-images.js'
 import { NetworkBed } from './network-bed.js'
 
-export const siteNeeds: readonly Need[] = [
-  'cli',
-  'current-docker',
-  'podman',
-  'nftables',
-  'conda',
-  'go',
-  'dnsmasq',
-]
+export const siteNeeds: readonly Need[] = ['cli', 'engine', 'podman', 'nftables', 'conda', 'go', 'dnsmasq']
 /** The address of the machine outside the swarm. */
 export const clientAddress = '10.201.0.254'
 

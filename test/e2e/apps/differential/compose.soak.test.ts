@@ -23,7 +23,7 @@ function mainFile({ compose }: Step): string {
   return JSON.stringify({ ...compose, services: Object.fromEntries(services) })
 }
 
-const skip = needs('cli', 'current-docker', 'nftables', 'conda')
+const skip = needs('cli', 'engine', 'nftables', 'conda')
 
 describe(
   'containers observe the same with Docker Compose and on three nodes',

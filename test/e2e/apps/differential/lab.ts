@@ -99,7 +99,7 @@ export class DifferentialLab {
   #cluster: TestCluster | undefined
 
   async start(): Promise<void> {
-    const hosts = await Hosts.create(Array.from({ length: 4 }, () => ({ engine: 'docker-current' })))
+    const hosts = await Hosts.create(Array.from({ length: 4 }, () => ({ engine: 'docker' })))
     this.#hosts = hosts
     for (const host of hosts.all)
       await host.exec('sh', '-ec', `mkdir ${host.dir}/srv; mount --bind ${host.dir}/srv ${projects}`)

@@ -47,7 +47,7 @@ export class Lab {
   }
 
   static async create(): Promise<Lab> {
-    const hosts = await Hosts.create((['docker', 'docker-current', 'docker'] as const).map(hostOptions))
+    const hosts = await Hosts.create((['docker-20', 'docker', 'docker-20'] as const).map(hostOptions))
     return new Lab(hosts, await Registry.start({ inNetwork: hosts.outside.wrap }, undefined, registryHost))
   }
 

@@ -22,7 +22,7 @@ export function testYear(
   third: 1 | 2 | 3,
   afterwards?: (t: TestContext, lab: Lab) => Promise<unknown>,
 ): void {
-  const skip = needs('cli', 'current-docker', 'nftables', 'apt', 'registry')
+  const skip = needs('cli', 'engine', 'nftables', 'apt', 'registry')
   test(`a year in the life, part ${third}, seed ${seed}`, { skip }, async (t) => {
     const lab = await Lab.create()
     t.after(() => lab.stop())

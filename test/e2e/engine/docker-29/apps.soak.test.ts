@@ -4,7 +4,7 @@ import { withDocker29 } from './suites.js'
 await withDocker29('iptables', () =>
   describeApps('applications on Docker 29', 'short', {
     orchestrator: 'skep',
-    engines: ['docker-current', 'docker-current', 'docker-current'],
+    engines: ['docker', 'docker', 'docker'],
     managers: 1,
   }),
 )

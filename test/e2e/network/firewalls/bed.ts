@@ -51,7 +51,7 @@ export class HostsBed {
   }
 
   static async create(orchestrator: 'docker' | 'skep', profile: Profile): Promise<HostsBed> {
-    const { engine = 'docker-current' } = profile
+    const { engine = 'docker' } = profile
     const bed = new HostsBed(await Hosts.create([{ engine }, { engine }]))
     try {
       await bed.#boot(profile)

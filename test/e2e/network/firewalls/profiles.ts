@@ -138,7 +138,7 @@ export const profiles = {
   nftables: { prepare: (host) => shell(host, `echo '${nftablesConf}' | nft -f -`) },
   'docker-user': { prepare: (host) => shell(host, ...onlyPort80) },
   'iptables-legacy': {
-    engine: 'docker',
+    engine: 'docker-20',
     prepare: (host) =>
       shell(
         host,

@@ -3,7 +3,7 @@ import { needs } from '../../../lib/needs.js'
 import type { Results } from './bed.js'
 import type { ProfileName } from './profiles.js'
 
-export const skip = needs('cli', 'current-docker', 'wireguard', 'apt')
+export const skip = needs('cli', 'engine', 'wireguard', 'apt')
 
 /** Docker's results. Each profile lists only those that differ from `plain`. */
 const path = 'test/e2e/network/firewalls/docker.json'

@@ -58,8 +58,8 @@ export class IsolationBed {
   }
 
   static async create(options: BedOptions): Promise<IsolationBed> {
-    const args = options.engine === 'docker' ? ['--experimental', '--ip6tables'] : []
-    const current = { engine: 'docker-current' } as const
+    const args = options.engine === 'docker-20' ? ['--experimental', '--ip6tables'] : []
+    const current = { engine: 'docker' } as const
     const bed = new IsolationBed(
       await Hosts.create([{ engine: options.engine, args }, current, current]),
       options,

@@ -1,7 +1,7 @@
 import { describeIsolation } from './suite.js'
 
 describeIsolation('isolation between nodes that use IPv6', {
-  engine: 'docker-current',
+  engine: 'docker',
   ipv6: true,
   withControl: true,
 })

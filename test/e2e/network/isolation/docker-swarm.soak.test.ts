@@ -6,7 +6,7 @@ import { skip, warmUp } from './suite.js'
 import { documentedTable, measuredTable, moreOpen } from './table.js'
 
 test('no cell of the isolation table is more open than on Docker’s swarm', { skip }, async (t) => {
-  const bed = await IsolationBed.create({ orchestrator: 'docker', engine: 'docker-current' })
+  const bed = await IsolationBed.create({ orchestrator: 'docker', engine: 'docker' })
   t.after(() => bed.stop())
   const scene = await bed.scene()
   await warmUp(scene)

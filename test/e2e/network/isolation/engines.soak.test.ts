@@ -1,4 +1,4 @@
 import { describeIsolation } from './suite.js'
 
-describeIsolation("isolation on Debian's Docker", { engine: 'docker' })
+describeIsolation('isolation on Docker 20.10', { engine: 'docker-20' })
 describeIsolation('isolation on Podman', { engine: 'podman' })

@@ -8,7 +8,7 @@ import { IsolationBed, ports, type BedOptions } from './bed.js'
 import { hasArrived, sendProbes, vxlanPort, type Probe, type Scene } from './probes.js'
 import { cellOf, documentedTable, measuredTable, moreOpen } from './table.js'
 
-export const skip = needs('engine', 'current-docker', 'nftables', 'wireguard', 'cli')
+export const skip = needs('engine', 'nftables', 'wireguard', 'cli')
 
 const documented = documentedTable()
 const inOverlays = ['member', 'overlay', 'internal', 'internal with port']

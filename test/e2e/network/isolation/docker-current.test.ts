@@ -1,3 +1,0 @@
-import { describeIsolation } from './suite.js'
-
-describeIsolation('isolation on the current Docker', { engine: 'docker-current' })
