@@ -8,5 +8,5 @@ import { openSkepd } from './targets.js'
 describeContainers('20.10')
 describeScenarios('20.10')
 describe('skepd on a real engine responds as dockerd did', { skip: needs('engine') }, () => {
-  compareWithRecordings(openSkepd)
+  compareWithRecordings(() => openSkepd([], { version: '20.10' }))
 })
