@@ -33,21 +33,28 @@ export const probeCall = defineNodeCall({
 })
 
 const Count = Type.Integer({ minimum: 0, maximum: 2 ** 48 })
-/** `unanswered` counts the `errors` that a lost host may have caused, such as 502 and 504. */
-const CountsSchema = Type.Object({ requests: Count, errors: Count, unanswered: Count })
+/**
+ * `withoutResponse` counts the `errors` in which the task sent no response: 502, 504, and requests that the client
+ * aborted. A lost host may have caused these.
+ */
+const CountsSchema = Type.Object({ requests: Count, errors: Count, withoutResponse: Count })
 export type Counts = Spec<typeof CountsSchema>
 
-export const noCounts: Counts = { requests: 0, errors: 0, unanswered: 0 }
+export const noCounts: Counts = { requests: 0, errors: 0, withoutResponse: 0 }
 
 export function sumCounts(parts: readonly Counts[]): Counts {
   const sum = (key: keyof Counts) => parts.reduce((total, part) => total + part[key], 0)
-  return { requests: sum('requests'), errors: sum('errors'), unanswered: sum('unanswered') }
+  return { requests: sum('requests'), errors: sum('errors'), withoutResponse: sum('withoutResponse') }
 }
 
 /** Returns the increase of each counter. A counter that has fallen was reset to 0 in between. */
 export function countsSince(before: Counts, now: Counts): Counts {
   const gain = (key: keyof Counts) => now[key] - before[key]
-  const gained = { requests: gain('requests'), errors: gain('errors'), unanswered: gain('unanswered') }
+  const gained = {
+    requests: gain('requests'),
+    errors: gain('errors'),
+    withoutResponse: gain('withoutResponse'),
+  }
   return Object.values(gained).some((count) => count < 0) ? now : gained
 }
 
@@ -77,21 +84,21 @@ const VisitsSchema = Type.Object({
   requests: Count,
   errors: Count,
   /** Permanent redirects and refusals. The proxy itself sends these, so they do not show that a site works. */
-  bounced: Count,
+  redirectedOrRefused: Count,
   /** A lower bound for the longest time that a request waited for a replacement task. 0 if none waited. */
   longestWaitMs: Count,
 })
 /** The responses that a site's visitors got, from its tasks or from a proxy itself. */
 export type Visits = Spec<typeof VisitsSchema>
 
-export const noVisits: Visits = { requests: 0, errors: 0, bounced: 0, longestWaitMs: 0 }
+export const noVisits: Visits = { requests: 0, errors: 0, redirectedOrRefused: 0, longestWaitMs: 0 }
 
 export const sumVisits = (parts: readonly Visits[]): Visits =>
   parts.reduce(
     (sum, part) => ({
       requests: sum.requests + part.requests,
       errors: sum.errors + part.errors,
-      bounced: sum.bounced + part.bounced,
+      redirectedOrRefused: sum.redirectedOrRefused + part.redirectedOrRefused,
       longestWaitMs: Math.max(sum.longestWaitMs, part.longestWaitMs),
     }),
     noVisits,

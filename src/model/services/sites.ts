@@ -189,7 +189,7 @@ export interface SiteOutage {
   /** The failed response to the leader's probe. Absent if only visitors' requests fail. */
   readonly response?: { readonly url: string; readonly status: number }
   /** Set once the outage has made a deployment fail. Later deployments then fail too, so that none counts as good. */
-  readonly followsDeployment?: true
+  readonly hasFailedDeployment?: true
 }
 
 export const formatOutage = ({ response }: SiteOutage): string =>

@@ -37,7 +37,8 @@ export const newOutage = (sinceMs: number, error: ProbeResponse | undefined): Si
   ...(error?.status !== undefined && { response: { url: error.url, status: error.status } }),
 })
 
-const successes = ({ requests, errors, bounced }: Visits) => requests - errors - bounced
+const successes = ({ requests, errors, redirectedOrRefused }: Visits) =>
+  requests - errors - redirectedOrRefused
 
 /**
  * Detects outages of one site. Any client can provoke errors, so they count only if Skep's own probe fails too, or if

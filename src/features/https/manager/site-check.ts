@@ -76,7 +76,7 @@ export function createSiteCheck({
       const isOutage = isFinal || (first?.status === 503 && checkedForMs >= warmUpMs)
       const blamed = (nowMs: number): SiteOutage => ({
         ...(outage && explainsError(outage, first) ? outage : newOutage(nowMs, first)),
-        followsDeployment: true,
+        hasFailedDeployment: true,
       })
       const kept = bad.length > 0 ? outage : undefined
       await store.update((tx) =>
@@ -109,6 +109,6 @@ function isUnrelated(service: Service, deployment: Deployment): boolean {
   return (
     !hasChanged(deployment, service.spec.Name) &&
     outage.sinceMs < attempt.startedAtMs &&
-    !outage.followsDeployment
+    !outage.hasFailedDeployment
   )
 }

@@ -196,11 +196,11 @@ function mergeSamples(samples: readonly Sample[], untilMs: number): readonly Sam
   return [{ ...sumPairs(early), atMs: untilMs }, ...samples.slice(early.length)]
 }
 
-/** Returns the canaries' counts without recent unanswered requests, which a dead host may still explain. */
+/** Returns the canaries' counts minus recent requests without a response, which a dead host may still explain. */
 function settledCounts({ samples }: Source): readonly Counts[] {
-  return samples.map(({ fresh: { requests, errors, unanswered } }, at) => {
-    const open = at > 0 ? unanswered : 0
-    return { requests: requests - open, errors: errors - open, unanswered: unanswered - open }
+  return samples.map(({ fresh: { requests, errors, withoutResponse } }, at) => {
+    const open = at > 0 ? withoutResponse : 0
+    return { requests: requests - open, errors: errors - open, withoutResponse: withoutResponse - open }
   })
 }
 
@@ -211,7 +211,7 @@ function sentToCanaries(toOld: number, { canaries, controls, weights }: TrialFac
   return controls.length > 0 ? (toOld * weigh(canaries)) / weigh(controls) : 0
 }
 
-const countResponses = ({ requests, unanswered }: Counts) => requests - unanswered
+const countResponses = ({ requests, withoutResponse }: Counts) => requests - withoutResponse
 const errorRate = ({ requests, errors }: Counts) => errors / (requests || 1)
 const excess = (fresh: Counts, old: Counts) => errorRate(fresh) - errorRate(old)
 

@@ -33,7 +33,7 @@ const isError = (code: number) => code >= 500 || [13, 14, 15].includes(code)
  */
 const [abandoned, overflow] = [499, 429]
 /** The statuses of permanent redirects and of refused access, which the proxy itself sends. */
-const bounces = [301, 308, 401, 403]
+const redirectAndRefusalCodes = [301, 308, 401, 403]
 const parseStatusCode = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
 
 export const parseCounters = (metrics: string): ProxyCounters =>
@@ -82,8 +82,8 @@ export function countsByTask(counters: ProxyCounters) {
     if (id === undefined || serviceId === undefined) continue
     const code = parseStatusCode(series)
     const errors = isError(code) || code === abandoned ? requests : 0
-    const unanswered = [502, 504, abandoned].includes(code) ? requests : 0
-    const judged = sumCounts([tasks.get(id)?.judged ?? noCounts, { requests, errors, unanswered }])
+    const withoutResponse = [502, 504, abandoned].includes(code) ? requests : 0
+    const judged = sumCounts([tasks.get(id)?.judged ?? noCounts, { requests, errors, withoutResponse }])
     tasks.set(id, { serviceId, judged })
   }
   return tasks
@@ -97,13 +97,13 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
     if (labels === undefined || id === undefined || requests === 0) continue
     const code = parseStatusCode(series)
     const isWaitService = labels.includes('service="wait-')
-    const isBounced = bounces.includes(code)
+    const isRedirectOrRefusal = redirectAndRefusalCodes.includes(code)
     // The duration of a WebSocket or an event stream is not a wait.
-    const hasWaited = isWaitService && !isBounced && labels.includes('protocol="http"')
+    const hasWaited = isWaitService && !isRedirectOrRefusal && labels.includes('protocol="http"')
     const visits = {
       requests,
       errors: isError(code) || (isWaitService && [abandoned, overflow].includes(code)) ? requests : 0,
-      bounced: isBounced ? requests : 0,
+      redirectedOrRefused: isRedirectOrRefusal ? requests : 0,
       longestWaitMs: hasWaited ? Math.round(1000 * longestSeconds(counters, labels)) : 0,
     }
     sites.set(id, sumVisits([sites.get(id) ?? noVisits, visits]))

@@ -33,7 +33,7 @@ async function aSite(t: TestContext, status = 200) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   /** The numbers after `status` are the visitors' requests in a minute. */
-  let now = { status, good: 0, bad: 0, bounced: 0 }
+  let now = { status, good: 0, bad: 0, redirectedOrRefused: 0 }
   const probes: number[] = []
   const getCallee = (nodeId: string) =>
     calleeServing(nodeId, [
@@ -42,7 +42,12 @@ async function aSite(t: TestContext, status = 200) {
         return { status: now.status, ...(now.status === 502 && { fault: 'answers with 502' }) }
       }),
       handle(visitsCall, () => [
-        { ...noVisits, requests: now.good + now.bad + now.bounced, errors: now.bad, bounced: now.bounced },
+        {
+          ...noVisits,
+          requests: now.good + now.bad + now.redirectedOrRefused,
+          errors: now.bad,
+          redirectedOrRefused: now.redirectedOrRefused,
+        },
       ]),
     ])
   await store.update((tx) => {
@@ -86,7 +91,7 @@ async function aSite(t: TestContext, status = 200) {
     },
     /** Returns the site's problem after some seconds of this behaviour. */
     after: async (seconds: number, behaviour: Partial<typeof now>) => {
-      now = { status: 200, good: 0, bad: 0, bounced: 0, ...behaviour }
+      now = { status: 200, good: 0, bad: 0, redirectedOrRefused: 0, ...behaviour }
       await runFor(env, 1000 * seconds)
       return problem()?.text
     },
@@ -127,8 +132,8 @@ test('a site that mostly fails for minutes has a problem until it works, also wi
 
 test("one visitor reveals a broken site, and the proxy's redirects do not hide it", async (t) => {
   const { after } = await aSite(t)
-  await after(60, { status: 500, bad: 1, bounced: 20 })
-  assert.equal(await after(90, { status: 500, bounced: 20 }), failing)
+  await after(60, { status: 500, bad: 1, redirectedOrRefused: 20 })
+  assert.equal(await after(90, { status: 500, redirectedOrRefused: 20 }), failing)
 })
 
 test('a warm-up, a bot, or a root that has never worked is no problem', async (t) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { TrafficHour } from '../../../../src/features/https/worker/traffic-meter.js'
 
 const minuteMs = 60_000
-const counts = { requests: 10, errors: 1, bounced: 0, longestWaitMs: 0 }
+const counts = { requests: 10, errors: 1, redirectedOrRefused: 0, longestWaitMs: 0 }
 
 test('steady traffic gives equal minutes at any moment, and at most an hour of them', () => {
   const hour = new TrafficHour(0)

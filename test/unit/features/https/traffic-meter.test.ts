@@ -29,8 +29,8 @@ test("a site's counts begin with the meter, and outlive proxies and tasks", asyn
   proxies.clear()
   proxies.set('second', proxyWith({ 502: '3' }))
   await runFor(env, 20_000)
-  const total = { requests: 11, errors: 5, bounced: 0, longestWaitMs: 0 }
-  const judged = { requests: 11, errors: 6, unanswered: 4 }
+  const total = { requests: 11, errors: 5, redirectedOrRefused: 0, longestWaitMs: 0 }
+  const judged = { requests: 11, errors: 6, withoutResponse: 4 }
   assert.deepEqual(await meter.report(['web']), [{ id: 't1', serviceId: 'web', judged }])
   assert.deepEqual(await meter.reportVisits(['web'], 60_000), [{ ...total, requests: 3, errors: 3 }])
   assert.deepEqual(await meter.report(['other']), [])

@@ -3,10 +3,10 @@ import { test } from 'node:test'
 import { noCounts, sumCounts, type Counts } from '../../../../src/features/https/calls.js'
 import { Trial, type TrialFacts } from '../../../../src/features/https/manager/trial.js'
 
-const counts = (errors: number, requests: number, unanswered = 0): Counts => ({
+const counts = (errors: number, requests: number, withoutResponse = 0): Counts => ({
   errors,
   requests,
-  unanswered,
+  withoutResponse,
 })
 type Second = Partial<TrialFacts & { fresh: Counts; old: Counts; silent: string[]; fault: string }>
 
@@ -64,7 +64,7 @@ test('only an excess beyond the limit and beyond chance fails an update', () => 
   )
 })
 
-test("unanswered requests count only if the canary's node stays in contact", () => {
+test("requests without a response count only if the canary's node stays in contact", () => {
   const fresh = counts(20, 20, 20)
   assert.match(
     play(() => ({ fresh })),
