@@ -9,8 +9,9 @@ import { computeServiceState } from '../../../../src/manager/orchestrator/index.
 import { awaitsFirstTask } from '../../../../src/manager/orchestrator/status/stage.js'
 import { buildLeaderFacts } from '../../../../src/manager/problems/problem.js'
 import { findServiceProblems } from '../../../../src/manager/problems/services.js'
+import { getCluster } from '../../../../src/model/cluster/cluster-of.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { isRunning } from '../../../../src/model/tasks/task-predicates.js'
+import { hasFailed, isRunning } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { listRecentSpecs } from '../../../../src/manager/policy/revisions.js'
 import { encodeService } from '../../../../src/routes/convert/service.js'
@@ -168,6 +169,27 @@ test('a slot returns after a task that could not start, but not once a newer one
   await s.act(s.h.rollbackService(s.id))
   assert.deepEqual(s.serving(), old(1))
 })
+
+for (const historyLimit of [0, 1]) {
+  test(`a replica that is added again gets no older release than its data has seen, with a history of ${historyLimit}`, async (t) => {
+    const s = await start(t, 1, withData)
+    await s.h.write((tx) => {
+      const { id, spec } = getCluster(tx) ?? assert.fail('no cluster')
+      tx.update('clusters', id, {
+        spec: { ...spec, Orchestration: { TaskHistoryRetentionLimit: historyLimit } },
+      })
+    })
+    s.h.behaviours.set('crashes', { endsAfterMs: 400, localMounts: [0] })
+    await release(s.h, s.id, 'crashes')
+    const hasCrashed = () => s.h.tasks(s.id).some(hasFailed)
+    await s.h.until('the crash', hasCrashed)
+    await s.h.until('the deletion of the failed task', () => !hasCrashed())
+    await s.release('missing')
+    await s.update(scaledTo(0))
+    await s.update(scaledTo(1))
+    assert.deepEqual(s.h.live(s.id).map(imageOf), ['crashes'])
+  })
+}
 
 test('an update completes without a replica that waits for its data', async (t) => {
   const s = await start(t, 3, withData)
