@@ -16,7 +16,12 @@ import type { RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { listVolumes } from './local-volumes/list.js'
-import { decideVolumeAction, listStackSpecs, type VolumeOwner } from './local-volumes/of-stack.js'
+import {
+  buildStackFilter,
+  decideVolumeAction,
+  listStackSpecs,
+  type VolumeOwner,
+} from './local-volumes/of-stack.js'
 import { deleteCopies } from './local-volumes/remove.js'
 import { awaitOutcome, type WaitingRequest } from './progress/wait.js'
 import { writeOnce } from './repeats.js'
@@ -163,7 +168,8 @@ async function findVolumes(
   { keepVolumes, skipSizes }: VolumeQuery,
 ) {
   const { wholeView } = await access.manager()
-  const listed = await listVolumes(access, wholeView, { skipSizes: true })
+  const stack = buildStackFilter(wholeView, owner)
+  const listed = await listVolumes(access, wholeView, { skipSizes: true, stack })
   const fates = new Map(
     listed.volumes.map((volume) => [volume, decideVolumeAction(wholeView, owner, volume)]),
   )

@@ -27,5 +27,7 @@ export function hasEnded({ state }: { readonly state: string }): boolean {
 /** Names the volume or path that keeps the files which a move or restore replaces. */
 export const setAsideName = (name: string, moveId: string): string => `${name}-before-${moveId.slice(0, 12)}`
 
+export const isSetAside = (name: string): boolean => name.slice(0, -12).endsWith('-before-')
+
 export const isSetAsideFrom = (name: string, other: string): boolean =>
   other === setAsideName(name, other.slice(-12))

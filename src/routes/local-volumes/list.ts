@@ -14,6 +14,7 @@ import {
   replicaName,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
+import { matchesStack, type StackFilter } from '../../model/volumes/stack-filter.js'
 import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
 import { listBackups, findCopy, isUnknown, listTasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
@@ -44,21 +45,26 @@ interface VolumeSelection {
   readonly names?: readonly string[] | undefined
   /** Default: all nodes. */
   readonly nodeIds?: readonly string[]
+  /** Default: the volumes of all stacks, and of none. */
+  readonly stack?: StackFilter
 }
 
 /** Lists the volumes that the nodes report, plus those that are recorded in the store but that no node reports. */
 export async function listVolumes(
   access: RequestAccess,
   view: View,
-  { skipSizes = false, names, nodeIds }: VolumeSelection = {},
+  { skipSizes = false, names, nodeIds, stack }: VolumeSelection = {},
 ): Promise<NodeVolumeList> {
   const isAsked = (nodeId: string) => nodeIds === undefined || nodeIds.includes(nodeId)
   const nodes = view.nodes.list().filter(({ id, witness }) => witness !== true && isAsked(id))
-  const copies = groupBy(view.localVolumes.list(), ({ nodeId }) => nodeId)
+  const copies = view.localVolumes
+    .list()
+    .filter(({ source }) => stack === undefined || matchesStack(stack, source))
+  const copiesByNode = groupBy(copies, ({ nodeId }) => nodeId)
   const askForVolumes = (node: Node) => {
-    const bindCopies = (copies.get(node.id) ?? []).filter(({ type }) => type === 'bind')
+    const bindCopies = (copiesByNode.get(node.id) ?? []).filter(({ type }) => type === 'bind')
     const paths = bindCopies.map(({ source }) => source)
-    return askNode(access, node, { paths, skipSizes, ...(names && { names }) })
+    return askNode(access, node, { paths, skipSizes, ...(names && { names }), ...(stack && { stack }) })
   }
   const reports = await Promise.all(mapLimit(nodes, nodesAtOnce, askForVolumes))
 
@@ -67,7 +73,7 @@ export async function listVolumes(
     for (const volume of report.volumes) rows.push(describeReported(view, volume, report))
   }
   const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
-  for (const copy of view.localVolumes.list()) {
+  for (const copy of copies) {
     if (!isAsked(copy.nodeId) || names?.includes(copy.source) === false) continue
     const report = reportByNode.get(copy.nodeId)
     if (needsOwnRow(copy, report)) rows.push(describeUnreported(view, copy, report))

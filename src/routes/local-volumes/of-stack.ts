@@ -1,6 +1,7 @@
 // Decides which volumes may be deleted when a stack is removed with its volumes. This file has no side effects.
 import { isNamedAfter } from '../../model/access/access.js'
-import { parseServiceName } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, parseServiceName, replicaName } from '../../model/volumes/local-volumes.js'
+import type { StackFilter } from '../../model/volumes/stack-filter.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -26,6 +27,19 @@ export interface VolumeOwner {
   readonly specs: readonly WithName<ServiceSpec>[]
   /** True for a user with the role `deploy`, who may delete only the volumes that are named after its stack. */
   readonly isConfined: boolean
+}
+
+/** Returns a filter that matches every volume for which `decideVolumeAction` returns an action. */
+export function buildStackFilter(view: View, owner: VolumeOwner): StackFilter {
+  const usedVolumes = new Set<string>()
+  for (const { source, users } of view.localVolumes.unsorted()) {
+    if (users.some((replica) => isReplicaOfStack(replica, owner))) usedVolumes.add(source)
+  }
+  for (const task of view.tasks.unsorted()) {
+    if (!isReplicaOfStack(replicaName(task), owner)) continue
+    for (const { source } of listTaskMounts(task)) usedVolumes.add(source)
+  }
+  return { name: owner.stack, usedVolumes: [...usedVolumes] }
 }
 
 /**

@@ -65,6 +65,8 @@ export const volumeCalls = {
       skipSizes: Type.Boolean(),
       /** Default: all. */
       names: Type.Optional(Type.Array(Type.String())),
+      /** A `StackFilter`. Default: the volumes of all stacks, and of none. */
+      stack: Type.Optional(Type.Object({ name: Type.String(), usedVolumes: Type.Array(Type.String()) })),
     }),
     reply: Type.Array(NodeVolumeSchema),
     // The timeout must allow the node to measure its volumes.

@@ -13,6 +13,7 @@ import { isBelow, isPlainVolume } from '../../../model/volumes/local-volumes.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { formatBytes } from '../../../model/text/units.js'
+import { matchesStack } from '../../../model/volumes/stack-filter.js'
 import { setAsideName } from '../../../model/volumes/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { toVolumeUsers } from './engine-volumes.js'
@@ -120,11 +121,13 @@ export class NodeVolumes {
     await this.#volumes.remove(name)
   }
 
-  async #list({ paths: dataPaths, skipSizes, names }: ArgsOf<'list'>): Promise<NodeVolume[]> {
+  async #list({ paths: dataPaths, skipSizes, names, stack }: ArgsOf<'list'>): Promise<NodeVolume[]> {
     const [named, containers] = await Promise.all([this.#volumes.list(), this.#containers.list()])
     const standalone = toVolumeUsers(containers).filter(({ taskId }) => taskId === undefined)
     const setAside = await Promise.all(dataPaths.map((path) => this.#volumes.setAsideFrom(path)))
-    const volumes = [...named, ...setAside.flat()].filter(({ Name }) => names?.includes(Name) !== false)
+    const volumes = [...named, ...setAside.flat()]
+      .filter(({ Name }) => names?.includes(Name) !== false)
+      .filter(({ Name, Labels }) => stack === undefined || matchesStack(stack, Name, Labels?.[stackLabel]))
     const paths = skipSizes ? [] : volumes.filter(isPlainVolume).map(({ Mountpoint }) => Mountpoint)
     const sizes = await withDeadline(this.#env, measureTimeoutMs, (signal) =>
       this.#files.measure(paths, signal),

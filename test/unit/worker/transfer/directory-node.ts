@@ -14,6 +14,8 @@ import { FakeEngine } from '../../routes/fake-backend.js'
 /** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain directories. */
 export class DirectoryNode {
   containers: readonly object[] = []
+  /** The volumes' labels, by volume name. */
+  readonly labels = new Map<string, Record<string, string>>()
   hostPaths: readonly string[] = []
   securityOptions: readonly string[] = []
   /** Called after a call has done its work, but before the manager gets the response. */
@@ -83,7 +85,12 @@ export class DirectoryNode {
 
   #respond({ path, body }: EngineRequest): object {
     if (this.isDead) throw new SwarmError('Unavailable', 'the node is dead')
-    const describe = (Name: string) => ({ Name, Driver: 'local', Mountpoint: this.path(Name) })
+    const describe = (Name: string) => ({
+      Name,
+      Driver: 'local',
+      Mountpoint: this.path(Name),
+      Labels: this.labels.get(Name),
+    })
     if (path === '/info') return { SecurityOptions: this.securityOptions }
     if (path.startsWith('/containers')) return this.containers
     if (/^\/volumes($|\?)/.test(path)) return { Volumes: this.names().map(describe) }

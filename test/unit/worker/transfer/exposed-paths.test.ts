@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { resolveHostPath } from '../../../../src/worker/transfer/volumes/exposed-paths.js'
 import { realEnv } from '../../../lib/cluster/real-env.js'
@@ -25,6 +26,16 @@ test('a node measures its volumes unless the caller needs no sizes', async (t) =
     const [volume] = await node.callee.call(volumeCalls.list, { paths: [], skipSizes })
     assert.deepEqual([volume?.name, volume?.sizeBytes === undefined], ['data', skipSizes])
   }
+})
+
+test('a node leaves out the volumes that cannot belong to the requested stack', async (t) => {
+  const node = new DirectoryNode(realEnv, plantLinks(t).at('node'))
+  const expected = ['created', 'created-before-0123456789ab', 'used']
+  for (const name of [...expected, 'other', 'unlabelled']) node.write(name, 'rows')
+  node.labels.set('created', { [stackLabel]: 'shop' }).set('other', { [stackLabel]: 'blog' })
+  const stack = { name: 'shop', usedVolumes: ['used'] }
+  const volumes = await node.callee.call(volumeCalls.list, { paths: [], skipSizes: true, stack })
+  assert.deepEqual(volumes.map(({ name }) => name).sort(), expected)
 })
 
 test('a restore creates and deletes nothing in a directory that a container writes to', async (t) => {
