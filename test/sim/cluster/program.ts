@@ -12,6 +12,10 @@ export { backupsOnWorker } from '../../../src/features/backups/worker/index.js'
 export { csiOnWorker } from '../../../src/features/csi/worker/index.js'
 export { TraefikLink } from '../../../src/features/https/worker/proxy-link.js'
 
+// Load this before the simulated clock starts. A node's own `import()` would read the disk while that clock runs, so a
+// seed's history would depend on the machine's load.
+export * as managerCode from '../../../src/node/manager/manager-code.js'
+
 export const managerParts = await loadAll(Object.values(features).map(({ manager }) => manager))
 
 // A machine creates these two parts itself, with a simulated bucket and plugin.
