@@ -1,9 +1,9 @@
 // The steps of a release: `node packaging/release.mjs [--build] [--draft] TAG`. It first checks the tag and the changelog.
 // Unless it only builds, it also checks that `.ci/release` has passed on this commit.
-//   --build  builds this architecture's packages into build/release
+//   --build  builds this architecture's packages into build/release, with their checksums and the report, if it exists
 //   --draft  creates a draft release on GitHub, with the packages of all architectures in that directory, and the report
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { arch, exit } from 'node:process'
 import { parseArgs } from 'node:util'
@@ -19,14 +19,16 @@ if (positionals.length !== 1) refuse('name one tag, such as v1.0.0')
 const [tag] = positionals
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 const reportPath = join('build/release-tests', git('rev-parse', 'HEAD').trim(), 'test-report.json')
+const packages = [
+  ...Object.values(architectures).flatMap((names) => Object.values(packageNames(version, names))),
+  cliName,
+]
 
 checkTag()
 const notes = releaseNotes()
 // The workflow builds while the tests run.
 if (values.draft || !values.build) checkReport()
-// The download of `skep` suits all architectures, so only one of them builds it.
-const formats = ['deb', 'rpm', 'tar', ...(arch === 'x64' ? ['cli'] : [])]
-if (values.build) run('npm', ['run', 'package', '--', '--require-signed', '--out', directory, ...formats])
+if (values.build) build()
 if (values.draft) createDraft()
 
 function checkTag() {
@@ -49,14 +51,27 @@ function releaseNotes() {
   return text.trim()
 }
 
+function build() {
+  // The download of `skep` suits all architectures, so only one of them builds it.
+  const formats = ['deb', 'rpm', 'tar', ...(arch === 'x64' ? ['cli'] : [])]
+  run('npm', ['run', 'package', '--', '--require-signed', '--out', directory, ...formats])
+  writeChecksums()
+  const reportCopy = join(directory, 'test-report.json')
+  // An earlier build may have left the report of another commit.
+  rmSync(reportCopy, { force: true })
+  if (existsSync(reportPath)) copyFileSync(reportPath, reportCopy)
+}
+
+/** Writes SHA256SUMS for those packages of this version that the directory has. */
+function writeChecksums() {
+  const built = packages.filter((name) => existsSync(join(directory, name)))
+  writeFileSync(join(directory, 'SHA256SUMS'), execFileSync('sha256sum', built, { cwd: directory }))
+}
+
 function createDraft() {
-  const packages = [
-    ...Object.values(architectures).flatMap((one) => Object.values(packageNames(version, one))),
-    cliName,
-  ]
   const missing = packages.filter((name) => !existsSync(join(directory, name)))
   if (missing.length > 0) refuse(`${directory} lacks ${missing.join(', ')}`)
-  writeFileSync(join(directory, 'SHA256SUMS'), execFileSync('sha256sum', packages, { cwd: directory }))
+  writeChecksums()
   const flags = ['--draft', '--verify-tag', ...(version.includes('-') ? ['--prerelease'] : [])]
   const files = [...packages.map((name) => join(directory, name)), join(directory, 'SHA256SUMS'), reportPath]
   run('gh', ['release', 'create', tag, ...flags, '--title', `Skep ${version}`, '--notes', notes, ...files])

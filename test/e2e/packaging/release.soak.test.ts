@@ -48,11 +48,17 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
   after(() => clone?.remove())
 
   test('runs as in the workflow, and ends at a draft with all packages and their checksums', () => {
+    const report = clone.writeReport('passed')
     const build = clone.release('--build', 'v1.2.3')
     assert.equal(build.code, 0, build.output)
     assert.match(build.output, /matches its signed release/)
+    assert.equal(
+      clone.sh(
+        `cmp ${report} build/release/test-report.json; cd build/release; sha256sum --check SHA256SUMS`,
+      ),
+      [...built, 'skep'].map((name) => `${name}: OK\n`).join(''),
+    )
     clone.sh(`cd build/release; touch ${ofOtherRunner.join(' ')} skep_1.2.2_amd64.deb`)
-    const report = clone.writeReport('passed')
     const draft = clone.release('--draft', 'v1.2.3')
     assert.equal(draft.code, 0, draft.output)
 
