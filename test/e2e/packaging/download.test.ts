@@ -74,7 +74,7 @@ test('the download of skep needs only Node.js', { skip: needs('cli') }, async (t
     await once(release.listen(0, '127.0.0.1'), 'listening')
     own.after(() => release.close())
     const RELEASE = `http://127.0.0.1:${(release.address() as AddressInfo).port}`
-    const steps = commandsOf('docs/reference/install.md', 'SHA256SUMS').map(({ text }) => text)
+    const steps = commandsOf('docs/reference/install.md', '$RELEASE').map(({ text }) => text)
     const script = ['cd "$(mktemp -d)"; mkdir bin', ...steps, 'bin/skep --version']
       .join('\n')
       .replace('sudo ', '')
