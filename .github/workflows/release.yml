@@ -19,6 +19,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+          # The tests look for earlier releases.
+          fetch-depth: 0
       - uses: ./.github/actions/test-tools
       - run: .ci/release
         # This leaves time to upload the logs.

@@ -24,6 +24,9 @@ jobs:
       SKEP_TEST_CACHE: /tmp/skep-cache
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # One test builds the newest release.
+          fetch-depth: 0
       - uses: ./.github/actions/test-tools
       - run: .ci/install --soak
       - run: npm ci

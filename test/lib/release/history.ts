@@ -1,0 +1,51 @@
+// Finds earlier releases in the repository's history, and builds their packages.
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cachedFile, cacheDirectory, toolCaches } from '../runner/cache.js'
+import { online } from '../runner/sandbox.js'
+
+const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' }).trim()
+
+/**
+ * Returns the commit of the newest release that has a date in the changelog, or undefined if none has. Clones may lack
+ * the release's tag, so the commit that wrote the date stands in for it.
+ * @throws if the clone lacks that commit.
+ */
+export function findNewestRelease(): string | undefined {
+  const dated = /^## (\S+) \(\d{4}-\d\d-\d\d\)$/m.exec(readFileSync('CHANGELOG.md', 'utf8'))
+  if (dated === null) return undefined
+  const [heading, version] = dated
+  const tag = `v${version}`
+  if (git('tag', '--list', tag) !== '') return git('rev-parse', `${tag}^{commit}`)
+
+  const isShallow = git('rev-parse', '--is-shallow-repository') === 'true'
+  assert.ok(!isShallow, `this clone lacks the history of release ${version}: run "git fetch --unshallow"`)
+  const commit = git('log', '-1', '--format=%H', `-S${heading}`, '--', 'CHANGELOG.md')
+  assert.notEqual(commit, '', `no commit has dated release ${version}: commit CHANGELOG.md`)
+  return commit
+}
+
+/** Whether the commit has a file at that path. */
+export const hasFile = (commit: string, path: string): boolean => git('ls-tree', commit, path) !== ''
+
+/** Builds the commit $1 in the directory $2. The cache in $3 saves the download of Node.js, and compiling SQLite. */
+const buildScript = `
+export SOURCE_DATE_EPOCH=$(git log -1 --format=%ct "$1")
+git archive "$1" | tar -x -C "$2"
+cd "$2"
+mkdir build
+ln -s "$3"/node-*-$(node -p process.arch) build/
+npm ci --ignore-scripts
+npm run package -- deb`
+
+/** Returns a cached directory with the `.deb` of a commit, built with that commit's dependencies and Node.js. */
+export function buildPackageOf(revision: string): string {
+  const commit = git('rev-parse', revision)
+  return cachedFile('release-package', [commit, buildScript], (scratch) => {
+    const command = online('sh', '-euc', buildScript, 'sh', commit, scratch, cacheDirectory())
+    execFileSync(...command, { env: { ...process.env, ...toolCaches() }, stdio: 'pipe' })
+    return join(scratch, 'build/packages')
+  })
+}
