@@ -26,7 +26,7 @@ test('the schema of a frozen cluster version stays as it is', () => {
     assertSame(
       linesOf(execFileSync('tar', ['-xzOf', recordingOf(version), './schema.txt'], { encoding: 'utf8' })),
       linesOf(readFileSync(recordingOf(version).replace('.tar.gz', '.txt'), 'utf8')),
-      `Cluster version ${version} is frozen. Run "npm run freeze", or raise the version if a release has it.`,
+      `Cluster version ${version} is frozen. Raise latestClusterVersion, or run "npm run freeze" if no release has it.`,
     )
   }
 })
