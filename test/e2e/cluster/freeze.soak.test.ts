@@ -1,7 +1,8 @@
-// Records the data of a real swarm. `npm run freeze` keeps the result, and `sim/cluster/recorded-data` starts from it.
+// Records the data of a real swarm. `npm run freeze` keeps the result. `sim/cluster/recorded-data` starts from
+// its state, and `e2e/backups/recorded-backup` from its backups.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
@@ -14,7 +15,8 @@ import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
 import { Pebble } from '../../lib/servers/pebble.js'
-import { recordingOf, type RecordedSwarm } from '../../lib/cluster/recorded-swarm.js'
+import { recordedOrder, recordingOf, type RecordedSwarm } from '../../lib/cluster/recorded-swarm.js'
+import { findNewestRelease, hasFile } from '../../lib/release/history.js'
 
 const composeFile = (release: number) => `
 services:
@@ -33,7 +35,7 @@ services:
       labels: { skep.http: 'shop.test:80' }
   db:
     image: shop:1
-    command: sh -c 'echo order >/data/orders; exec sleep 9999'
+    command: sleep 9999
     stop_signal: KILL
     volumes: [data:/data]
     deploy:
@@ -70,6 +72,8 @@ test('records the data of a manager and a worker that were killed', { skip }, as
 
   const directory = join(lab.directory, 'recording')
   mkdirSync(directory)
+  cpSync(lab.bucket.directory, join(directory, 'bucket'), { recursive: true })
+  await lab.run('cp backup.key recording/')
   await lab.run('skep backup file --output recording/swarm.backup')
   await compactLog(cluster.node(1))
   await deploy(lab, 2)
@@ -99,11 +103,9 @@ test('records the data of a manager and a worker that were killed', { skip }, as
 })
 
 function assertUnreleased(path: string): void {
-  const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' }).trim()
-  for (const tag of git('tag', '--list', 'v*').split('\n').filter(Boolean)) {
-    const remedy = `release ${tag} has ${path}: raise latestClusterVersion instead`
-    assert.equal(git('ls-tree', tag, path), '', remedy)
-  }
+  const release = findNewestRelease()
+  if (release !== undefined && hasFile(release, path))
+    assert.fail(`the release in commit ${release} has ${path}: raise latestClusterVersion instead`)
 }
 
 /** Writes so many entries that the manager compacts its log. */
@@ -128,6 +130,7 @@ async function useFeatures(lab: BackupLab): Promise<void> {
   await lab.run('skep label skep.access.listen=:2376 && skep user grant shop port=8080')
   await lab.run('skep user add ci --role deploy --stack shop --expires 90d --output ci.dockercontext')
   await eventually('the record of the volume', () => lab.state('shop_db.1'))
+  await lab.inTask('shop_db', `echo ${recordedOrder} >/data/orders`)
   await lab.run('skep backup now shop')
 }
 

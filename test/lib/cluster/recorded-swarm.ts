@@ -5,13 +5,17 @@ const directory = 'test/unit/schema'
 
 /**
  * The path of an archive with `swarm.json`, `schema.txt`, `swarm.backup`, and the data root of each node in a directory
- * with its name. Its keys and secrets belong to a swarm that existed only in a test.
+ * with its name. It also has the backup target in `bucket`, and its key in `backup.key`. All keys and secrets belong to a
+ * swarm that existed only in a test.
  */
 export const recordingOf = (clusterVersion: number): string => `${directory}/version-${clusterVersion}.tar.gz`
 
 /** The cluster versions that have a recording, and therefore must not change. */
 export const frozenVersions = (): readonly number[] =>
   readdirSync(directory).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
+
+/** The content of the file `orders` in the backup of the volume `shop_data`. */
+export const recordedOrder = 'order-1'
 
 /** The content of `swarm.json`. */
 export interface RecordedSwarm {
