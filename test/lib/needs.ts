@@ -13,7 +13,7 @@ import { online } from './runner/sandbox.js'
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
  * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
  * `socket-activation`: systemd's tool that passes a socket to a program;
- * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler;
+ * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler; `amd64`: an emulator of this x86-64 machine;
  * `docker-py`: Docker's SDK for the system's Python; `compose-v1`: Debian's `docker-compose`;
  * `ssh`, `rpm`, `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
@@ -30,6 +30,7 @@ export type Need =
   | 'socket-activation'
   | 'nfs'
   | 'arm64'
+  | 'amd64'
   | 'schedstat'
   | 'accounting'
   | 'prometheus'
@@ -110,6 +111,9 @@ function lacking(need: Need): string | undefined {
             'xz',
           )
         : 'root'
+    case 'amd64':
+      if (process.arch !== 'x64') return 'an x86-64 machine'
+      return lacking('debian') ?? without('qemu-system-x86_64', 'mkfs.ext4', 'depmod', 'cpio', 'xz')
     case 'schedstat':
       return existsSync('/proc/thread-self/schedstat') ? undefined : '/proc/thread-self/schedstat not found'
     case 'accounting':

@@ -28,7 +28,8 @@ export interface DebianOptions {
   readonly port?: { readonly at: Switch; readonly number: number }
 }
 
-const engineProcesses = [
+/** The programs that differ between Debian 13's engine and the current one, relative to `/usr`. */
+export const engineProcesses = [
   ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
 ]

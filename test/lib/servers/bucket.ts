@@ -20,20 +20,23 @@ export const resticPath = (): string =>
   join(unpackDebian('restic', { suite: 'sid', packages: ['iptables'], alone: ['restic'] }), 'usr/bin/restic')
 export const rclonePath = (): string => condaProgram('rclone', '1.73')
 
-/** Gives an engine a stand-in for restic's image: Debian's restic with BusyBox, and this machine's ssh. Needs `apt`. */
-export async function importRestic(socketPath: string): Promise<void> {
+/** Returns the path of a stand-in for restic's image: Debian's restic with BusyBox, and this machine's ssh. Needs `apt`. */
+export function resticArchive(): string {
+  if (usesShippedImages) return shippedImage(systemImages.restic)
   const ssh = findProgram('ssh')
-  const archive = usesShippedImages
-    ? shippedImage(systemImages.restic)
-    : cachedFile('restic.tar', [systemImages.restic.tag, String(ssh)], (scratch) => {
-        const root = new ImageRoot()
-        root.add(resticPath(), '/bin/restic')
-        if (ssh !== undefined) root.add(ssh, '/bin/ssh')
-        return root.save(defaultResticImage, { Entrypoint: ['restic'] }, scratch)
-      })
+  return cachedFile('restic.tar', [systemImages.restic.tag, String(ssh)], (scratch) => {
+    const root = new ImageRoot()
+    root.add(resticPath(), '/bin/restic')
+    if (ssh !== undefined) root.add(ssh, '/bin/ssh')
+    return root.save(defaultResticImage, { Entrypoint: ['restic'] }, scratch)
+  })
+}
+
+/** Gives an engine the image of `resticArchive`. */
+export async function importRestic(socketPath: string): Promise<void> {
   const headers = { 'Content-Type': 'application/x-tar' }
   const reply = await request({ socketPath }, 'POST', '/v1.41/images/load', {
-    body: readFileSync(archive),
+    body: readFileSync(resticArchive()),
     headers,
   })
   if (!reply.text.includes('Loaded image')) throw new Error(`import of restic failed: ${reply.text}`)
