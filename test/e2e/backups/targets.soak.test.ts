@@ -89,7 +89,7 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
     const failure = await lab.run('skep backup now db', 1)
     t.diagnostic(failure)
     assert.match(failure, /has lost \d of its packs. The next backup stores their data again/)
-    assert.match(failure, new RegExp(`^db.1 .* ${lastSuccessAt.slice(0, 19)}Z `, 'm'))
+    assert.equal((await lab.state('db.1')).lastSuccessAt, lastSuccessAt)
     await lab.run('skep backup now db')
     await assertRestores()
 
