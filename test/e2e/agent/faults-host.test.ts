@@ -16,7 +16,8 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
   let registry: Registry
   let node: FaultyNode
   before(async () => {
-    dockerd = await Dockerd.start({ args: ['--live-restore'], diskBytes: 64 << 20 })
+    // If a container ends while Docker 28.5 and its containerd are down, the engine itself reports the code 255.
+    dockerd = await Dockerd.start({ version: '20.10', args: ['--live-restore'], diskBytes: 64 << 20 })
     await dockerd.importBusybox()
     registry = await Registry.start(dockerd, { ann: 'a' })
     const auths = { [registry.host]: { auth: Buffer.from('ann:a').toString('base64') } }
