@@ -86,7 +86,8 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
   }
 
   before(async () => {
-    hosts = await Hosts.create([{ engine: 'docker' }])
+    // The current Docker mounts its own `/usr`, which the shared root below would pass on to skepd.
+    hosts = await Hosts.create([{ engine: 'docker-20' }])
     host = hosts.host(1)
     // Open the way to both data roots, as `/var/lib` is open.
     chmodSync(host.dir, 0o755)
