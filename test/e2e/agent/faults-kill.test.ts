@@ -15,7 +15,8 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
   let dockerd: Dockerd
   const started = (async () => {
     if (needs('engine') !== false) return
-    dockerd = await Dockerd.start()
+    // A newer engine joins all networks when it creates the container, which leaves one call fewer to interrupt.
+    dockerd = await Dockerd.start({ version: '20.10' })
     await dockerd.importBusybox()
   })()
   after(() => dockerd.stop())
