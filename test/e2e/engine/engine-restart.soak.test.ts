@@ -70,7 +70,8 @@ test('a job that exits with 0 because its engine stops has not completed', { ski
 })
 
 test('with live restore, a job that ends while its engine is down has completed', { skip }, async (t) => {
-  const { dockerd, node } = await startNode(t, { args: ['--live-restore'] })
+  // If a container ends while Docker 28.5 and its containerd are down, the engine itself reports the code 255.
+  const { dockerd, node } = await startNode(t, { version: '20.10', args: ['--live-restore'] })
   const { ID, Status } = await node.runsOnce(await node.job(exitsWithZero))
   await dockerd.kill('dockerd', 'SIGTERM')
   dockerd.signalContainer(Status.ContainerStatus?.PID, 'TERM')
