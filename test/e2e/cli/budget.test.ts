@@ -16,8 +16,8 @@ interface Cost {
 }
 
 const stacks = 12
-/** Timing decides how often a command asks for progress, and how many reports it gets. */
-const progressRequest = /\/(watch|progress)\b|[?&]wait=true|\/attach\b|\/wait\b/
+/** Timing decides how often a command asks for progress or follows a log, and how many reports it gets. */
+const progressRequest = /\/(watch|progress)\b|[?&](wait|follow)=true|\/attach\b|\/wait\b/
 /** IDs and times differ in length. Listing only the names of the other stacks' services would exceed this. */
 const marginBytes = 1500
 
