@@ -8,7 +8,6 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/data/year/year-3.soak.test.ts',
   'e2e/docs/tutorial.soak.test.ts',
   'e2e/docs/tutorial-encryption.soak.test.ts',
-  'e2e/hosts/add-upgrade.soak.test.ts',
   'e2e/hosts/interruptions.soak.test.ts',
   'e2e/migrate/docker-20.soak.test.ts',
   'e2e/packaging/packages.soak.test.ts',
