@@ -164,12 +164,12 @@ export class DispatchHarness {
     return log
   }
 
-  /** @returns the node that the task is for. */
-  createTask(node = this.#pick(this.nodes)): SimNode {
+  /** Creates a task, by default on a random node and in a random network. @returns its node. */
+  createTask(node = this.#pick(this.nodes), network?: string): SimNode {
     const id = `t${String(++this.#tasks).padStart(4, '0')}`
     const image = this.#pick(['steady', 'steady', 'slow', 'job', 'crash', 'flaky', 'broken'])
     const secretIds = ['s1', 's2', 's3'].slice(0, this.env.randomInt(4))
-    const networkId = this.#pick(['', ...networkIds])
+    const networkId = network ?? this.#pick(['', ...networkIds])
     const task = aTask({
       id,
       nodeId: node.id,

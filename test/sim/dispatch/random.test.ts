@@ -32,8 +32,9 @@ async function history(seed: number): Promise<void> {
     await runFor(env, env.randomInt(700))
   }
   cluster.losesIncrements = false
-  // An agent that missed the last increment notices that at the next one.
-  for (const node of cluster.nodes) cluster.createTask(node)
+  // An agent that missed the last increment notices that at the next one. A task in the ingress network changes both
+  // its node's assignments and the network tables.
+  for (const node of cluster.nodes) cluster.createTask(node, 'ingress')
   await runFor(env, 90_000)
   cluster.checkConverged()
 }
