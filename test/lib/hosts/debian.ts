@@ -49,11 +49,14 @@ const unitsOfTheMachine = [
 
 /** Joins the cgroup $1 in every hierarchy, so that systemd sees and changes only what is below it. */
 const isolate = `
-for tree in /sys/fs/cgroup /sys/fs/cgroup/*; do
+# Version 2 has one hierarchy, and version 1 has one for each controller.
+trees=/sys/fs/cgroup
+[ -e $trees/cgroup.procs ] || trees=$(echo $trees/*)
+for tree in $trees; do
   [ -e $tree/cgroup.procs ] || continue
   mkdir $tree/$1
   for setting in cpuset.cpus cpuset.mems; do
-    [ ! -e $tree/$1/$setting ] || cat $tree/$setting >$tree/$1/$setting
+    [ ! -e $tree/$setting ] || cat $tree/$setting >$tree/$1/$setting
   done
   echo $$ >$tree/$1/cgroup.procs
 done
