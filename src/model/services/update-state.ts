@@ -37,6 +37,13 @@ export const isUpdating = (service: Updatable): boolean => getUpdateTraits(servi
 
 export const isPaused = (service: Updatable): boolean => getUpdateTraits(service).phase === 'paused'
 
+/** Whether the service's latest update or rollback has counted a failed slot. */
+export function hasFailures(service: {
+  readonly updateStatus?: { readonly rollout?: { readonly failures: number } }
+}): boolean {
+  return (service.updateStatus?.rollout?.failures ?? 0) > 0
+}
+
 /** Whether an update or a rollback is running or paused. */
 export const isMidUpdate = (service: Updatable): boolean => getUpdateTraits(service).phase !== 'completed'
 

@@ -36,10 +36,7 @@ test('the seeds that once found a bug pass', async () => {
   await runHistory(228_835_420, false)
   await runHistory(174_445_839, false)
   await runHistory(206_821_391, false)
+  await runHistory(70_133_307, false)
+  await runHistory(240_060_307, false)
+  await runHistory(414_660_003, true)
 })
-
-test(
-  'replicas that are added during a failing update get the new release in the end',
-  { todo: 'with `continue`, they return to the old release, and the completed update leaves them there' },
-  () => runHistory(70_133_307, false),
-)

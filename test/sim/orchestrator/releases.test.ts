@@ -29,7 +29,7 @@ test(`a slot without a broken program serves in ${seeds} random histories, from 
 })
 
 test('the seeds that once found a bug pass', async () => {
-  for (const seed of [30_658, 31_280, 31_378, 41_269]) await runReleases(seed)
+  for (const seed of [30_658, 31_280, 31_378, 41_269, 240_060_274, 777_210_155]) await runReleases(seed)
 })
 
 test('a slot that is removed and added again does not return to an older release than its data has seen', () =>
@@ -49,8 +49,13 @@ test('the simulation notices if an update no longer counts the slots that it has
       tx.services.get(task?.serviceId)?.spec ?? {}
     // Other updates cannot exceed their limit, and would only go wrong in other ways.
     if (Order !== 'stop-first' || (Mode?.Replicated?.Replicas ?? Infinity) <= Parallelism) return
-    if (task && imageOf(task).startsWith('exits') && !task.restart?.failedUpdate)
-      tx.update('tasks', id, { restart: { attempts: 1, quickFailures: 1, failedUpdate: true } })
+    if (!task || !imageOf(task).startsWith('exits') || task.restart?.failedUpdate) return
+    tx.update('tasks', id, { restart: { attempts: 1, quickFailures: 1, failedUpdate: true } })
+    const { id: serviceId, updateStatus } = tx.services.get(task.serviceId) ?? assert.fail(id)
+    if (updateStatus)
+      tx.update('services', serviceId, {
+        updateStatus: { ...updateStatus, rollout: { slots: 1, failures: 1 } },
+      })
   })
   await assert.rejects(playWith(excuse, ['exits']), /slots are down at a time/)
 })

@@ -13,7 +13,7 @@ import {
   isStopping,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { isPaused } from '../../../model/services/update-state.js'
+import { hasFailures, isPaused } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'
@@ -38,7 +38,9 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
   if (isAddedWithRelease(service, tasks)) return false
   const live = tasks.filter(isLive)
   if (live.some(isServing) || isUnplaceable(tasks) || isBetweenRuns(tasks)) return false
+  // A task may still carry `failedUpdate` from an earlier update to the same release.
   const isTolerated =
+    hasFailures(service) &&
     !isPaused(service) &&
     live.some((task) => task.specVersion === service.specVersion && task.restart?.failedUpdate)
   if (!isTolerated || tasks.some(isStopping)) return true

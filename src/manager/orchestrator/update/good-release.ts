@@ -23,7 +23,7 @@ import {
   isServing,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
-import { isPaused, isUpdating, lacksVerdict } from '../../../model/services/update-state.js'
+import { hasFailures, isPaused, isUpdating, lacksVerdict } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findCurrentTask, mayHaveStarted, getSlotRelease } from '../../policy/current-task.js'
@@ -179,8 +179,6 @@ export function hasFaultPassed(view: View, service: Service, nowMs: number): boo
     .filter((task) => isLive(task) && task.restart?.failedUpdate && task.specVersion === service.specVersion)
   return tasks.length > 0 && tasks.every((task) => isStable(service, task, nowMs))
 }
-
-const hasFailures = ({ updateStatus }: Service) => (updateStatus?.rollout?.failures ?? 0) > 0
 
 function isStable(service: Service, task: Task, nowMs: number, skipsMonitor = false): boolean {
   if (!isServing(task) || isUnstable(task, nowMs)) return false

@@ -412,9 +412,10 @@ export class Rollout {
     // An update that is about to begin has no status yet.
     const mustServe = isPaced || this.#total > 0 || isAhead(service, slot)
     const progress = getSlotProgress(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
-    // When the slot's node returns, the slot starts with the last good release. Forget its failure, so that the update
-    // tries the slot again.
-    if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
+    // When the slot's node returns or is active again, the slot runs an earlier release. Forget its failure, so that
+    // the update tries the slot again.
+    const isAbsent = progress.kind === 'unplaceable' || progress.kind === 'gone' || isPausedNode(slotId, view)
+    if (isAbsent) this.#failedAtMs.delete(key)
 
     const slotPriority = progress.kind === 'dirty' ? getPriority(slot, view) : undefined
     for (const [priority, queue] of this.#queues) {

@@ -17,7 +17,12 @@ import {
   standsBy,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/services/update-state.js'
+import {
+  hasFailures,
+  isJudgedByTraffic,
+  isRollback,
+  isUpdating,
+} from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
@@ -93,14 +98,26 @@ export function isExcused(view: View, service: Service, task: Task): boolean {
 /** Whether this task was its slot's last try, so that the slot counts as a failure of the update. Call it after `judgeTask`. */
 export function failsSlot(view: View, service: Service, task: Task): boolean {
   if (!hasNewestRelease(view, service, task)) return false
-  // Each slot counts only once.
-  if (task.restart?.failedUpdate) return false
-  if (isDockerUpdate(view, service)) return task.verdict === 'failed'
+  // Each slot counts only once in each update.
+  const isMarkStale = isUpdating(service) && !hasFailures(service)
+  if (task.restart?.failedUpdate && !isMarkStale) return false
+  if (isDockerUpdate(view, service)) return task.verdict === 'failed' && !awaitsItsTurn(service, task)
 
   if (!isFailure(task) || isExcused(view, service, task)) return false
   if (countFailures(task) >= maxFailures) return true
   // The release gets no further try: the slot stays down, or returns to its earlier release.
   return !shouldRestart(task) || wouldRevert(service, task)
+}
+
+/**
+ * Whether an added replica falls back to the older release, in an update that tolerates failures. The update would
+ * complete without a failed slot, so this one gets a candidate like all others, which is restarted until it works.
+ */
+function awaitsItsTurn(service: Service, task: Task): boolean {
+  const { failureAction, maxFailureRatio } = updateRules(service)
+  if (failureAction !== 'continue' && maxFailureRatio === 0) return false
+  // A former candidate has `notBeforeMs`, and has had its turn.
+  return task.notBeforeMs === undefined && wouldRevert(service, task)
 }
 
 function hasNewestRelease(view: View, service: Service, task: Task): boolean {
