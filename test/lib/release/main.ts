@@ -1,7 +1,7 @@
 // `.ci/release` ends here. It runs the tests that a release must pass, or resumes their run on this commit.
 import { execFileSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   buildPrograms,
@@ -23,6 +23,8 @@ let isBuilt = false
 requireSandbox()
 requireCommit()
 const report = loadReport()
+mkdirSync(directory, { recursive: true })
+save(report)
 await runSteps(report, { jobs: defaultJobs, run, save, nowSeconds: () => process.uptime() })
 console.log(`\nThe report is ${reportPath}.\n${summarize(report)}`)
 if (report.result !== 'passed') process.exitCode = 1
