@@ -19,7 +19,7 @@ export function buildOfVersion(clusterVersion: number): string {
   return patchedBuild(definition, (text) =>
     text
       .replace(definition, String(clusterVersion))
-      .replace(/\bvar features\d*=\s*\[(?=\])/, `$&${JSON.stringify(invented)}`),
+      .replace(/\bvar features\d*=\s*\[/, `$&${JSON.stringify(invented)},`),
   )
 }
 

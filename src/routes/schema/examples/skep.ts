@@ -197,8 +197,8 @@ export const skepExamples: Examples = {
       acknowledged: [],
       warnings: [],
       versions: {
-        clusterVersion: 1,
-        builds: [{ release: '0.1.0', clusterVersion: 1, hostnames: ['node-1'] }],
+        clusterVersion: 2,
+        builds: [{ release: '0.2.0', clusterVersion: 2, hostnames: ['node-1'] }],
       },
       encryption: 'off',
       hasLeader: true,

@@ -9,10 +9,10 @@ export const systemExamples: Examples = {
   SystemPingHead: {},
   SystemVersion: {
     response: {
-      Platform: { Name: 'Skep 0.1.0' },
+      Platform: { Name: 'Skep 0.2.0' },
       Components: [
         { Name: 'Engine', Version: '29.1.3', Details: { ...versions, ...platform } },
-        { Name: 'Skep', Version: '0.1.0', Details: { GitCommit: '1f150bb' } },
+        { Name: 'Skep', Version: '0.2.0', Details: { GitCommit: '1f150bb' } },
       ],
       Version: '29.1.3',
       ...versions,

@@ -15,6 +15,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { CaServer } from '../../../../src/manager/ca/ca-server.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
+import { latestClusterVersion } from '../../../../src/model/cluster/cluster-version.js'
 import { epoch } from '../../../../src/model/cluster/data-format.js'
 import type { Cluster } from '../../../../src/model/objects.js'
 import { newImportedRoot, signCertificate } from '../../../lib/fakes/certificates.js'
@@ -63,6 +64,7 @@ async function newSwarm(root = createRootCa(env), fields: Partial<Cluster> = {})
 const newRequest = (fields: Partial<CertificateRequest> = {}): CertificateRequest => ({
   csrPem: createCsr(generateKey(realEnv)),
   epoch,
+  clusterVersion: latestClusterVersion,
   ...fields,
 })
 
@@ -78,7 +80,7 @@ test('the token decides the role of a node, and a repeated request gets the same
   const { worker, manager } = cluster().joinTokens
   for (const [role, token] of [['worker', worker] as const, ['manager', manager] as const]) {
     const key = generateKey(realEnv)
-    const request = { csrPem: createCsr(key), epoch, token, availability: 'drain' as const }
+    const request = newRequest({ csrPem: createCsr(key), token, availability: 'drain' })
     const issued = await ca.issue(request, undefined)
     const certificate = parseCertificate(issued.certificatePem)
     assert.deepEqual(certificateIdentity(certificate), { nodeId: issued.nodeId, role, clusterId })
