@@ -2,7 +2,7 @@
 // list.
 import type { ComposeModel } from '../model.js'
 import { isList, isMapping, PathRules, asTexts, type Path, type Value } from '../tree.js'
-import type { KeyReport } from './report.js'
+import type { KeyReport, Refusal } from './report.js'
 
 /**
  * How Skep treats a key of the Compose schema.
@@ -200,8 +200,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
 
 const rules = new PathRules(verdicts)
 
-/** Refuses or reports the keys of a project that a swarm does not honour. */
-export function checkKeys(model: ComposeModel, report: KeyReport): void {
+/** Reports the keys of a project that a swarm ignores, and returns those that it refuses. */
+export function checkKeys(model: ComposeModel, report: KeyReport): readonly Refusal[] {
+  const refusals: Refusal[] = []
   const visit = (value: Value, path: Path): void => {
     const verdict = rules.at(path)
     if (value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0))
@@ -209,7 +210,7 @@ export function checkKeys(model: ComposeModel, report: KeyReport): void {
     if (verdict?.kind === 'ignored') report.note(path)
     if (verdict?.kind === 'refused') {
       const { text, values } = verdict
-      if (values === undefined || asTexts(value).some((text) => values.test(text))) report.refuse(path, text)
+      if (values === undefined || asTexts(value).some((text) => values.test(text))) refusals.push({ path, text })
     }
     if (verdict !== undefined && verdict.kind !== 'honoured') return
     if (isList(value) || isMapping(value))
@@ -218,4 +219,5 @@ export function checkKeys(model: ComposeModel, report: KeyReport): void {
   // At runtime, the model has all keys of the Compose files, including those that its type omits.
   const tree: unknown = model
   visit(tree as Value, [])
+  return refusals
 }

@@ -7,8 +7,14 @@ import type { Path } from '../tree.js'
 export interface KeyReport {
   /** Tells the user how swarm mode handles this Compose key. Without `text`, reports the key as ignored. */
   readonly note: (path: Path, text?: string) => void
-  /** Refuses the key by throwing a `ComposeError`. `text` gives the reason and a remedy. */
+  /** Refuses the key, and ends the current step. `text` gives the reason and a remedy. */
   readonly refuse: (path: Path, text: string) => never
+}
+
+/** A key that cannot work in a swarm, with the reason and a remedy. */
+export interface Refusal {
+  readonly path: Path
+  readonly text: string
 }
 
 /** The names of the swarm's services by their published ports, such as `8080/tcp`. */

@@ -1,8 +1,8 @@
 import type { ComposeModel } from '../../model.js'
-import type { Position } from '../../positions.js'
+import { ComposeError, Positions, type Position } from '../../positions.js'
 import { checkKeys } from '../keys.js'
 import type { Project } from '../../project.js'
-import type { Adaptation, KeyReport, PortOwners } from '../report.js'
+import type { Adaptation, KeyReport, PortOwners, Refusal } from '../report.js'
 import { adaptNames } from './names.js'
 import { adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
@@ -56,7 +56,7 @@ const adaptations: readonly Adaptation[] = [
 
 /**
  * Rewrites the keys that have a different meaning in a swarm than in Compose, or no meaning.
- * @throws {ComposeError} for features that a swarm cannot provide.
+ * @throws {ComposeError} for features that a swarm cannot provide, with one line for each key.
  */
 export function adaptToSwarm(
   { model, positions }: Project,
@@ -66,6 +66,7 @@ export function adaptToSwarm(
   readonly unused: readonly Unused[]
 } {
   const unused: Unused[] = []
+  const refusals: Refusal[] = []
   const report: KeyReport = {
     note(path, text) {
       const position = positions.at(path)
@@ -73,9 +74,34 @@ export function adaptToSwarm(
       unused.push({ key, ...(text !== undefined && { text }), ...(position && { position }) })
     },
     refuse(path, text) {
+      refusals.push({ path, text })
       throw positions.error(text, path)
     },
   }
-  checkKeys(model, report)
-  return { model: adaptations.reduce((adapted, adapt) => adapt(adapted, report, deployed), model), unused }
+  for (const refusal of checkKeys(model, report)) refusals.push(refusal)
+  let adapted = model
+  for (const adapt of adaptations) {
+    try {
+      adapted = adapt(adapted, report, deployed)
+    } catch (error) {
+      // After a refusal, the other steps still run, so that the user learns of their refusals too.
+      if (!(error instanceof ComposeError) || refusals.length === 0) throw error
+    }
+  }
+  throwRefusals(refusals, positions)
+  return { model: adapted, unused }
+}
+
+/** Throws one error for all refusals, if there are any. The error has the path of the first. */
+function throwRefusals([first, ...others]: readonly Refusal[], positions: Positions): void {
+  if (first === undefined) return
+  const lines = [first.text]
+  const seen = new Set([Positions.key(first.path)])
+  for (const { path, text } of others) {
+    // A step can fail on a key that `checkKeys` has refused already, and with a better reason.
+    if (seen.has(Positions.key(path))) continue
+    seen.add(Positions.key(path))
+    lines.push(positions.error(text, path).message)
+  }
+  throw positions.error(lines.join('\n'), first.path)
 }

@@ -349,6 +349,30 @@ for (const [key, refused, accepted] of choices) {
   })
 }
 
+test('one error lists all unsupported keys, each once and with its line', () => {
+  const rest = [
+    '  b: { image: busybox, cgroup: host, volumes_from: ["container:x"] }',
+    `networks: { default: { driver_opts: { ${bridgeOption}enable_icc: "false" } } }`,
+  ]
+  assert.throws(
+    () => stackWith('cpu_rt_period: 1ms, use_api_socket: true', rest.join('\n')),
+    ({ message }: Error) => {
+      assert.deepEqual(
+        message.split('\n').map((line) => /:(\d+: \S+): /.exec(line)?.[1]),
+        [
+          '2: services.a.cpu_rt_period',
+          '2: services.a.use_api_socket',
+          '3: services.b.cgroup',
+          '3: services.b.volumes_from',
+          `4: networks.default.driver_opts.${bridgeOption}enable_icc`,
+        ],
+      )
+      assert.match(message, /cannot find the volumes of one container/)
+      return true
+    },
+  )
+})
+
 test('volumes_from accepts any service, but no container', () => {
   const lender = '  my-container: { image: busybox, volumes: [/data] }'
   assert.throws(() => stackWith('volumes_from: ["container:x"]'), /cannot find the volumes of one container/)
