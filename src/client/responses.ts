@@ -36,6 +36,8 @@ export const infoShape = new Shape(
     ServerVersion: text,
     Labels: texts,
     Plugins: orNull(Type.Record(Type.String(), Type.Union([Type.Array(Type.String()), Type.Null()]))),
+    Runtimes: names,
+    DefaultRuntime: text,
     /** Entries such as `name=rootless`. */
     SecurityOptions: texts,
     DockerRootDir: text,

@@ -269,7 +269,9 @@ export interface ServiceModel {
     readonly target: string
     readonly permissions: string
   }[]
+  readonly device_cgroup_rules?: readonly string[]
   readonly gpus?: readonly ComposeDeviceRequest[]
+  readonly runtime?: string
   readonly shm_size?: string
   readonly pid?: string | null
   readonly ipc?: string

@@ -11,6 +11,7 @@ const steps: readonly DeployStep[] = [
   stack.keepOnOneHost,
   stack.placeFiles,
   stack.selectServices,
+  stack.checkClusterVersion,
   stack.warnOfOtherProxies,
   images.validateBeforeBuilds,
   images.pullOrPlanBuilds,

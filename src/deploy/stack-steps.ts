@@ -1,12 +1,14 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
 // `prepare.ts` sets their order.
 import { isNamedAfter } from '../model/access/access.js'
+import { listFeaturesOfLabels } from '../model/cluster/cluster-version.js'
 import { isPinnedToHost } from '../model/placement/pins.js'
 import { siteSecrets } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
 import { findServicesWithData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
+import { objectPaths, pathOfRefusal } from '../compose/refusals.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { listDeployedDataMounts } from '../compose/stack/local-data.js'
 import { collectBindFacts, stubNodePathFacts } from './bind-facts.js'
@@ -136,4 +138,24 @@ function getBindFacts({ api, files, known, options, isDeployer, managerId }: Dep
     ...collectBindFacts(api, files, known, options.leaveData ?? []),
     ...(isDeployer && stubNodePathFacts(api, managerId)),
   }
+}
+
+/**
+ * Refuses a key that the swarm's cluster version does not allow yet. A manager refuses it too, but an older one can only
+ * call its label unknown.
+ */
+export const checkClusterVersion: DeployStep = async ({ services }, { api, project }) => {
+  const needs = services.flatMap(({ Name: name = '', Labels = {} }) =>
+    listFeaturesOfLabels(Labels).map((feature) => ({ name, ...feature })),
+  )
+  if (needs.length === 0) return
+  const { clusterVersion } = (await call(api, 'GET /skep/v1/status')).versions
+  const unmet = needs.find(({ since }) => since > clusterVersion)
+  if (unmet === undefined) return
+  const { name, since, labels: [label] = [] } = unmet
+  const path = pathOfRefusal({ kind: 'service', name, field: `Labels[${label}]` }, objectPaths(project.model))
+  throw project.positions.error(
+    `needs cluster version ${since}, but the swarm has ${clusterVersion}; upgrade all managers with 'skep host upgrade'`,
+    path ?? [],
+  )
 }

@@ -136,8 +136,11 @@ function extractLabelledSpecs(
   args: unknown,
 ): readonly Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>[] {
   if (name === 'deployStack') return (args as WriteArgs<typeof name>).stack.services
-  if (name === 'updateSwarm') return [(args as WriteArgs<typeof name>).spec]
-  return [extractServiceSpec(name, args)]
+  if (name !== 'updateSwarm') return [extractServiceSpec(name, args)]
+  const { spec } = args as WriteArgs<typeof name>
+  // An older manager cannot read `skep.allow` if that names a newer option, so each option counts as its label.
+  const options = spec.Labels?.['skep.allow']?.split(',') ?? []
+  return [spec, { Labels: Object.fromEntries(options.map((option) => [`skep.${option.trim()}`, ''])) }]
 }
 
 /** Builds a `Control` from one function for all writes. */

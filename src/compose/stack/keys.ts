@@ -2,7 +2,7 @@
 // list.
 import type { ComposeModel } from '../model.js'
 import { isList, isMapping, PathRules, asTexts, type Path, type Value } from '../tree.js'
-import type { KeyReport, Refusal } from './report.js'
+import type { KeyReport, KeyRefusal } from './report.js'
 
 /**
  * How Skep treats a key of the Compose schema.
@@ -49,9 +49,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     honoured,
     service,
     `build cap_add cap_drop command configs container_name cpu_period cpu_quota cpus credential_spec depends_on deploy
-    devices dns dns_opt dns_search domainname entrypoint env_file environment extends extra_hosts gpus group_add
+    device_cgroup_rules devices dns dns_opt dns_search domainname entrypoint env_file environment extends extra_hosts gpus group_add
     healthcheck hostname image init isolation label_file labels links logging mem_limit mem_reservation mem_swappiness
-    memswap_limit networks oom_score_adj pids_limit platform ports privileged profiles read_only scale secrets
+    memswap_limit networks oom_score_adj pids_limit platform ports privileged profiles read_only runtime scale secrets
     pull_policy shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user uts volumes working_dir`,
   ),
   ...keys(honoured, `${service}configs.*.`, fileReference),
@@ -147,16 +147,11 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     "a swarm cannot send a seccomp profile to its nodes; use seccomp=unconfined, or the engine's seccomp-profile setting",
     /^seccomp[:=](?!(unconfined|builtin)$)/,
   ),
-  [`${service}runtime`]: refused(
-    "a swarm uses the default runtime of each engine; remove it, and use `gpus: all` for a GPU, or else the engine's default-runtime setting",
-    /^(?!runc$)./,
-  ),
   [`${service}cgroup`]: refused(
     "a swarm uses the cgroup namespace that each engine chooses; remove it, and use the engine's default-cgroupns-mode setting",
     /^host$/,
   ),
   [`${service}volumes.*.type`]: refused('only Windows has named pipes; remove the mount', /^npipe$/),
-  [`${service}device_cgroup_rules`]: refused('a swarm lacks such rules; list the devices under `devices`'),
   ...keys(
     refused('a swarm cannot reserve real-time CPU; remove it'),
     service,
@@ -201,8 +196,8 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
 const rules = new PathRules(verdicts)
 
 /** Reports the keys of a project that a swarm ignores, and returns those that it refuses. */
-export function checkKeys(model: ComposeModel, report: KeyReport): readonly Refusal[] {
-  const refusals: Refusal[] = []
+export function checkKeys(model: ComposeModel, report: KeyReport): readonly KeyRefusal[] {
+  const refusals: KeyRefusal[] = []
   const visit = (value: Value, path: Path): void => {
     const verdict = rules.at(path)
     if (value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0))
@@ -210,7 +205,8 @@ export function checkKeys(model: ComposeModel, report: KeyReport): readonly Refu
     if (verdict?.kind === 'ignored') report.note(path)
     if (verdict?.kind === 'refused') {
       const { text, values } = verdict
-      if (values === undefined || asTexts(value).some((text) => values.test(text))) refusals.push({ path, text })
+      if (values === undefined || asTexts(value).some((text) => values.test(text)))
+        refusals.push({ path, text })
     }
     if (verdict !== undefined && verdict.kind !== 'honoured') return
     if (isList(value) || isMapping(value))

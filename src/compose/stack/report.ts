@@ -12,7 +12,7 @@ export interface KeyReport {
 }
 
 /** A key that cannot work in a swarm, with the reason and a remedy. */
-export interface Refusal {
+export interface KeyRefusal {
   readonly path: Path
   readonly text: string
 }

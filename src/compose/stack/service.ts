@@ -207,11 +207,13 @@ function containerOptionLabels(service: ServiceModel): Environment {
   )
   const names = requests.filter(isNamed).flatMap(({ device_ids: ids = [] }) => ids)
   return omitUndefined<Environment>({
+    'skep.device-cgroup-rules': csv(service.device_cgroup_rules ?? []),
     'skep.devices': csv([...paths, ...names]),
     'skep.gpus': gpus(requests.filter((request) => !isNamed(request))),
     'skep.ipc': service.ipc || undefined,
     'skep.pid': service.pid || undefined,
     'skep.privileged': service.privileged === true ? 'true' : undefined,
+    'skep.runtime': service.runtime || undefined,
     'skep.security-opt': csv(securityOptions.map((option) => option.replace(/^([\w-]+):/, '$1='))),
     'skep.shm-size': service.shm_size,
   })

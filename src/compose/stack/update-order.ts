@@ -72,7 +72,8 @@ function usesHost({ Labels = {}, TaskTemplate: task, EndpointSpec: endpoint }: S
 
   const mounts = task?.ContainerSpec?.Mounts ?? []
   const mountsDevice = mounts.some(({ Source = '' }) => /^\/dev(\/|$)/.test(Source))
-  if (mountsDevice || 'skep.devices' in Labels || 'skep.gpus' in Labels) return true
+  if (mountsDevice || 'skep.devices' in Labels || 'skep.device-cgroup-rules' in Labels) return true
+  if ('skep.gpus' in Labels || Labels['skep.runtime'] === 'nvidia') return true
 
   const sharesNamespace = Labels['skep.pid'] === 'host' || Labels['skep.ipc'] === 'host'
   return sharesNamespace || Labels['skep.privileged'] === 'true'

@@ -115,6 +115,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.cron.timeout': free,
   'skep.cron.timezone': free,
   'skep.data': free,
+  'skep.device-cgroup-rules': reachesHost,
   'skep.devices': reachesHost,
   'skep.drain-delay': free,
   'skep.files': long(),
@@ -141,6 +142,8 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.project-paths': long(keptProjectPaths),
   'skep.publish-addr': long(free, 4096),
   'skep.rebalance': free,
+  // A runtime can hand out the host's GPUs, or replace a default runtime that isolates better.
+  'skep.runtime': reachesHost,
   'skep.security-opt': only('no-new-privileges', 'no-new-privileges=true'),
   'skep.shm-size': free,
   'skep.scratch': free,

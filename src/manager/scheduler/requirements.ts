@@ -10,6 +10,7 @@ import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
+import { readValidLabel } from '../../model/labels/index.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { listPinTexts } from '../../model/placement/pins.js'
 import { getPlacement, spreadDescriptors, type Strategy } from '../policy/placement.js'
@@ -47,6 +48,8 @@ export interface Requirements {
   /** The number of generic resources required, by kind, sorted by kind. */
   readonly generics: ReadonlyMap<string, number>
   readonly plugins: readonly RequiredPlugin[]
+  /** The name of the container runtime, unless the task uses its engine's default. */
+  readonly runtime: string | undefined
   readonly constraints: readonly Constraint[]
   /** Explanations, for users, of the constraints that `skep deploy` has added to pin the service to a node. */
   readonly pins: readonly string[]
@@ -119,6 +122,7 @@ export function getRequirements(
     memoryBytes: reservations?.MemoryBytes ?? 0,
     generics: listGenericResources(task),
     plugins: requiredPlugins(task, facts),
+    runtime: readValidLabel(task.serviceAnnotations.labels, 'skep.runtime'),
     constraints,
     pins: listPinTexts(
       task.serviceAnnotations.labels,

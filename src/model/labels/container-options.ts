@@ -1,5 +1,5 @@
 import { parseBytes } from '../text/units.js'
-import { commaList, oneOf, type LabelParser } from './parsers.js'
+import { commaList, matching, oneOf, type LabelParser } from './parsers.js'
 
 /**
  * Options of `docker run` that a service spec lacks. Users set them with service labels named after the flags. The
@@ -8,7 +8,9 @@ import { commaList, oneOf, type LabelParser } from './parsers.js'
 export interface ContainerOptions {
   readonly Devices?: readonly DeviceMapping[]
   readonly DeviceRequests?: readonly DeviceRequest[]
+  readonly DeviceCgroupRules?: readonly string[]
   readonly Privileged?: boolean
+  readonly Runtime?: string
   readonly ShmSize?: number
   readonly PidMode?: string
   readonly IpcMode?: string
@@ -35,11 +37,13 @@ export interface DeviceRequest {
 
 /** The labels that correspond to flags of `docker run`, without the prefix `skep.`. */
 export const optionNames = [
+  'device-cgroup-rules',
   'devices',
   'gpus',
   'ipc',
   'pid',
   'privileged',
+  'runtime',
   'security-opt',
   'shm-size',
 ] as const
@@ -64,6 +68,15 @@ export const devices: LabelParser<ContainerOptions> = {
   parse: list(readDevices),
 }
 
+export const deviceCgroupRules: LabelParser<ContainerOptions> = {
+  expected: 'rules as in docker run --device-cgroup-rule, comma-separated (c 188:* rwm)',
+  parse: list((rules) =>
+    rules.every((rule) => cgroupRulePattern.test(rule)) ? { DeviceCgroupRules: rules } : undefined,
+  ),
+}
+
+export const runtime = matching(/^\w[\w.-]{0,127}$/, 'the name of a runtime, such as nvidia')
+
 export const securityOptions: LabelParser<ContainerOptions> = {
   expected:
     'options as in docker run --security-opt, comma-separated (no-new-privileges, apparmor=PROFILE, label=type:TYPE, seccomp=unconfined, systempaths=unconfined)',
@@ -79,6 +92,8 @@ export const shmSize: LabelParser<number> = {
   },
 }
 
+/** Behaviour: moby oci/oci.go, deviceCgroupRuleRegex. */
+const cgroupRulePattern = /^[acb] (\d+|\*):(\d+|\*) [rwm]{1,3}$/
 const devicePattern = /^(\/[^\s:]+)(?::(\/[^\s:]+))?(?::([rwm]{1,3}))?$/
 /** A Container Device Interface (CDI) name: `vendor.com/class=name`. */
 const cdiPattern = /^[a-z][\w.-]*\/[a-z][\w-]*=[\w.:-]+$/i

@@ -337,11 +337,17 @@ export const labelTable = {
   },
   'skep.cron.timeout': { ...ofService, value: duration('1s'), doc: '[How long a run may take](../cron.md)' },
 
+  'skep.device-cgroup-rules': {
+    ...runOption('device-cgroup-rule'),
+    since: 2,
+    value: option.deviceCgroupRules,
+  },
   'skep.devices': { ...runOption('device'), value: option.devices },
   'skep.gpus': { ...runOption('gpus'), value: option.gpus },
   'skep.ipc': { ...runOption('ipc'), value: oneOf('host', 'none', 'private', 'shareable') },
   'skep.pid': { ...runOption('pid'), value: oneOf('host') },
   'skep.privileged': { ...runOption('privileged'), value: oneOf('true', 'false') },
+  'skep.runtime': { ...runOption('runtime'), since: 2, value: option.runtime },
   'skep.security-opt': { ...runOption('security-opt'), value: option.securityOptions },
   'skep.shm-size': { ...runOption('shm-size'), value: option.shmSize },
 

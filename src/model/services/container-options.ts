@@ -13,11 +13,13 @@ export function parseContainerOptions(labels: Readonly<Record<string, string>>):
   const requests = [gpus, devices].flatMap((options) => options?.DeviceRequests ?? [])
   return {
     ...devices,
+    ...readLabel(labels, 'skep.device-cgroup-rules'),
     ...readLabel(labels, 'skep.security-opt'),
     ...(requests.length > 0 && { DeviceRequests: requests }),
     ...fieldGroup({
       IpcMode: readLabel(labels, 'skep.ipc'),
       PidMode: readLabel(labels, 'skep.pid'),
+      Runtime: readLabel(labels, 'skep.runtime'),
       ShmSize: readLabel(labels, 'skep.shm-size'),
     }),
     ...(readLabel(labels, 'skep.privileged') === 'true' && { Privileged: true }),

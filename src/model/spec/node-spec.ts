@@ -30,7 +30,7 @@ export type NodeSpec = Spec<typeof NodeSpecSchema>
 export const PluginDescriptionSchema = struct(
   'PluginDescription',
   {
-    Type: example('Network', text('`Network`, `Volume`, `Log`, `Authorization` or `Csi`.')),
+    Type: example('Network', text('`Network`, `Volume`, `Log`, `Authorization`, `Csi` or `Runtime`.')),
     Name: example('overlay', text('Name of the driver or plugin.')),
   },
   'A driver or plugin of a node’s engine.',

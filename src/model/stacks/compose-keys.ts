@@ -21,11 +21,13 @@ const composeKeys = new Map(
   Object.entries({
     Labels: 'deploy.labels',
     'Labels[skep.container-name]': 'container_name',
+    'Labels[skep.device-cgroup-rules]': 'device_cgroup_rules',
     'Labels[skep.devices]': 'devices',
     'Labels[skep.gpus]': 'gpus',
     'Labels[skep.ipc]': 'ipc',
     'Labels[skep.pid]': 'pid',
     'Labels[skep.privileged]': 'privileged',
+    'Labels[skep.runtime]': 'runtime',
     'Labels[skep.security-opt]': 'security_opt',
     'Labels[skep.shm-size]': 'shm_size',
     Mode: 'deploy.replicas',

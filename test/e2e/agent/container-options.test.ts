@@ -5,18 +5,21 @@ import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 
-/** Flags of `docker run`. Each has a `skep.*` label of the same name, except that `device` is `skep.devices`. */
+/** Flags of `docker run`. Each has a `skep.*` label of the same name, which is in the plural for devices. */
 const options: readonly (readonly [flag: string, ...values: string[]])[] = [
   ['device', '/dev/null:/dev/nothing', '/dev/fuse:rw', 'vendor.com/nic=0'],
+  ['device-cgroup-rule', 'c 188:* rwm', 'b 8:0 r'],
+  ['runtime', 'crun'],
   ['gpus', '"device=0,2"'],
   ['shm-size', '96m'],
   ['pid', 'host'],
   ['ipc', 'shareable'],
   ['security-opt', 'no-new-privileges', 'apparmor=unconfined', 'systempaths=unconfined'],
 ]
-const members = 'Devices DeviceRequests ShmSize PidMode IpcMode SecurityOpt MaskedPaths ReadonlyPaths'.split(
-  ' ',
-)
+const members =
+  'Devices DeviceCgroupRules DeviceRequests Runtime ShmSize PidMode IpcMode SecurityOpt MaskedPaths ReadonlyPaths'.split(
+    ' ',
+  )
 const command = ['busybox', 'sleep', '1000']
 
 test('labels of a service have the effect of flags of docker run', { skip: needs('cli') }, async (t) => {
@@ -46,7 +49,8 @@ test('labels of a service have the effect of flags of docker run', { skip: needs
     const run = await docker.run(['run', '-d', '--name', 'run', ...flags, ...command])
     assert.equal(run.code, 0, run.stderr)
     const labels = options.map(
-      ([flag, ...values]) => `--label=skep.${flag === 'device' ? 'devices' : flag}=${values.join(',')}`,
+      ([flag, ...values]) =>
+        `--label=skep.${flag.startsWith('device') ? `${flag}s` : flag}=${values.join(',')}`,
     )
     const create = await docker.run(['service', 'create', '-d', '--name', 'web', ...labels, ...command])
     assert.equal(create.code, 0, create.stderr)

@@ -86,6 +86,8 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'a capability': { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } },
     'a backup': { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } },
     'a device': label('skep.devices', '/dev/sda'),
+    'a rule for devices': label('skep.device-cgroup-rules', 'b *:* rwm'),
+    'a runtime': label('skep.runtime', 'runc'),
     'a GPU': label('skep.gpus', 'all'),
     privileged: label('skep.privileged', 'true'),
     "the host's processes": label('skep.pid', 'host'),

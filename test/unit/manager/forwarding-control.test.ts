@@ -8,9 +8,11 @@ import {
   gatedControl,
   extractServiceSpec,
 } from '../../../src/manager/forwarding-control.js'
+import { defaultSwarmSpec } from '../../../src/model/cluster/cluster-defaults.js'
 import { inventFeature } from '../../lib/fakes/invented-feature.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { instantStore } from '../../lib/fakes/instant-store.js'
+import { Fixture } from './control/fixture.js'
 
 const specWith = (...networks: readonly string[]) => ({
   Name: 'web',
@@ -92,4 +94,20 @@ test('the writes and labels of the next cluster version are refused until the sw
   await assert.rejects(create({}, { next: '' }), refusal)
   await create({ other: '' }, {})
   assert.equal(store.view.services.size, 1)
+})
+
+test('skep.allow cannot name an option that a manager does not know yet', async () => {
+  const fixture = new Fixture()
+  await fixture.addCluster({ clusterVersion: 1 })
+  const allow = (options: string) =>
+    gatedControl(fixture.control, fixture.store.view).updateSwarm({
+      version: fixture.get('clusters', 'clusterid').version,
+      spec: { ...defaultSwarmSpec, Labels: { 'skep.allow': options } },
+      rotateWorkerToken: false,
+      rotateManagerToken: false,
+      rotateManagerUnlockKey: false,
+    })
+  await assert.rejects(allow('devices, runtime'), /skep\.runtime needs cluster version 2/)
+  await allow('devices')
+  await allow('all')
 })

@@ -2,7 +2,7 @@ import type { ComposeModel } from '../../model.js'
 import { ComposeError, Positions, type Position } from '../../positions.js'
 import { checkKeys } from '../keys.js'
 import type { Project } from '../../project.js'
-import type { Adaptation, KeyReport, PortOwners, Refusal } from '../report.js'
+import type { Adaptation, KeyReport, PortOwners, KeyRefusal } from '../report.js'
 import { adaptNames } from './names.js'
 import { adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
@@ -66,7 +66,7 @@ export function adaptToSwarm(
   readonly unused: readonly Unused[]
 } {
   const unused: Unused[] = []
-  const refusals: Refusal[] = []
+  const refusals: KeyRefusal[] = []
   const report: KeyReport = {
     note(path, text) {
       const position = positions.at(path)
@@ -93,7 +93,7 @@ export function adaptToSwarm(
 }
 
 /** Throws one error for all refusals, if there are any. The error has the path of the first. */
-function throwRefusals([first, ...others]: readonly Refusal[], positions: Positions): void {
+function throwRefusals([first, ...others]: readonly KeyRefusal[], positions: Positions): void {
   if (first === undefined) return
   const lines = [first.text]
   const seen = new Set([Positions.key(first.path)])

@@ -1,7 +1,18 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
 import { affinity, antiAffinity, hostPorts, maxReplicas, resources, volumes } from './load.js'
-import { constraints, avoided, disk, networks, platform, plugins, ready, simulated, version } from './node.js'
+import {
+  constraints,
+  avoided,
+  disk,
+  networks,
+  platform,
+  plugins,
+  ready,
+  runtime,
+  simulated,
+  version,
+} from './node.js'
 import type { Filter } from './filter.js'
 
 export type { Filter } from './filter.js'
@@ -14,6 +25,7 @@ export const filters: readonly Filter[] = [
   plugins,
   constraints,
   platform,
+  runtime,
   version,
   networks,
   disk,

@@ -88,7 +88,7 @@ export const simulated: Filter = {
 }
 
 /**
- * Sanitizes a platform name. The name comes from a restricted user's spec or from a worker, and could otherwise inject
+ * Sanitizes the name of a platform or a runtime. The name comes from a restricted user's spec or from a worker, and could otherwise inject
  * text into the message.
  */
 const sanitize = (name: string) => (/^[\w.-]*$/.test(name) ? name : '(invalid)')
@@ -129,6 +129,27 @@ function hasPlugin(node: Node, { type, name }: RequiredPlugin): boolean {
   // Old engines do not report their log drivers, so assume that the driver is available.
   if (type === 'Log' && ofType.length === 0) return true
   return ofType.some((plugin) => plugin.Name === name || plugin.Name === `${name}:latest`)
+}
+
+export const runtime: Filter = {
+  name: 'runtime',
+  dependsOn: 'node',
+  appliesTo: (requirements) => requirements.runtime !== undefined,
+  passes: ({ node }, { runtime: name }) => {
+    const runtimes = listRuntimes(node)
+    // A simulated engine lists no runtimes, and accepts any. Skep 0.1.0 lists none either, but fails `version`.
+    return runtimes.length === 0 || runtimes.some((other) => other === name)
+  },
+  key: (requirements) => requirements.runtime,
+  summary: (nodes) => `missing runtime on ${nodes}`,
+  explain: ({ node }, { runtime: name }) => [
+    `has no runtime ${name}, only ${listRuntimes(node).map(sanitize).join(', ')}`,
+  ],
+}
+
+function listRuntimes({ description }: Node): readonly string[] {
+  const runtimes = description?.Engine?.Plugins?.filter(({ Type }) => Type === 'Runtime') ?? []
+  return runtimes.map(({ Name = '' }) => Name)
 }
 
 export const networks: Filter = {

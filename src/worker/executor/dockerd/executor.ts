@@ -116,7 +116,7 @@ export class DockerExecutor implements Executor {
       Engine: {
         EngineVersion: info.ServerVersion ?? '',
         Labels: parsePairs([...(info.Labels ?? []), ...labels]),
-        Plugins: plugins(info),
+        Plugins: plugins(info, this.#host.api.engine.kind === 'podman'),
       },
     }
   }
@@ -256,14 +256,20 @@ function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined):
     : new EngineNetworks(env, api, { dataPath })
 }
 
-/** Lists the node's plugins, sorted by type and name. It always includes `overlay`, which Skep itself provides. */
-function plugins(info: EngineInfo): { Type: string; Name: string }[] {
+/**
+ * Lists the node's plugins and runtimes, sorted by type and name. It always includes `overlay`, which Skep itself
+ * provides.
+ */
+function plugins(info: EngineInfo, isPodman: boolean): { Type: string; Name: string }[] {
+  // Podman lists many runtimes, but its Docker API starts every container with the default one.
+  const runtimes = isPodman ? [info.DefaultRuntime ?? ''] : Object.keys(info.Runtimes ?? {})
   const names = (type: string, more: readonly string[] = []) =>
     [...new Set([...(info.Plugins?.[type] ?? []), ...more])].sort().map((Name) => ({ Type: type, Name }))
   return [
     ...names('Authorization'),
     ...names('Log'),
     ...names('Network', ['overlay']),
+    ...names('Runtime', runtimes),
     ...names('Volume', ['local']),
   ]
 }

@@ -43,6 +43,8 @@ services:
     depends_on: { c: { condition: service_healthy, required: false, restart: true } }
     credential_spec: { config: a, file: a, registry: a }
     devices: [{ source: /dev/a, target: /dev/b, permissions: r }]
+    device_cgroup_rules: ['c 1:3 r']
+    runtime: crun
     gpus: [{ capabilities: [compute], count: 1, driver: nvidia }, { driver: cdi, device_ids: [a.com/b=0] }]
     healthcheck: { test: a, interval: 1s, timeout: 1s, retries: 1, start_period: 1s, start_interval: 1s }
     logging: { driver: local, options: { a: b } }

@@ -333,10 +333,8 @@ const choices: readonly (readonly [key: string, refused: readonly string[], acce
     ['pid', ['"container:x"', '"service:b"'], ['host']],
     ['external_links', ['[db, "db:db2"]'], ['["db:db"]']],
     ['restart', ['none', '"on-failure:x"'], ['on-failure', '"on-failure:10"', '""']],
-    ['runtime', ['nvidia', 'runc2'], ['runc', '""']],
     ['cgroup', ['host'], ['private']],
     ['volumes', ['[{ type: npipe, source: a, target: /a }]'], ['[{ type: tmpfs, target: /a }]']],
-    ['device_cgroup_rules', ['["c 1:3 mr"]'], ['[]']],
     ['mac_address', ['"02:00:00:00:00:01"'], ['""']],
     ['use_api_socket', ['true'], ['false']],
   ]
@@ -355,7 +353,7 @@ test('one error lists all unsupported keys, each once and with its line', () => 
     `networks: { default: { driver_opts: { ${bridgeOption}enable_icc: "false" } } }`,
   ]
   assert.throws(
-    () => stackWith('cpu_rt_period: 1ms, use_api_socket: true', rest.join('\n')),
+    () => stackWith('cpu_rt_period: 1000, use_api_socket: true', rest.join('\n')),
     ({ message }: Error) => {
       assert.deepEqual(
         message.split('\n').map((line) => /:(\d+: \S+): /.exec(line)?.[1]),

@@ -42,6 +42,8 @@ services:
     image: busybox
     devices: ['/dev/fuse', '/dev/a:/dev/b:r']
     gpus: [{ device_ids: ['0', '3'], driver: nvidia }, { device_ids: [vendor.com/nic=0], driver: cdi }]
+    device_cgroup_rules: ['c 188:* rwm', 'b 8:0 r']
+    runtime: nvidia
     shm_size: 64m
     pid: host
     ipc: host
@@ -56,11 +58,13 @@ services:
     'com.docker.stack.image': 'busybox',
     'com.docker.stack.namespace': 'shop',
     'skep.container-name': 'shop-a-1',
+    'skep.device-cgroup-rules': 'c 188:* rwm,b 8:0 r',
     'skep.devices': '/dev/fuse:/dev/fuse:rwm,/dev/a:/dev/b:r,vendor.com/nic=0',
     'skep.gpus': '"device=0,3",driver=nvidia',
     'skep.ipc': 'host',
     'skep.pid': 'host',
     'skep.privileged': 'true',
+    'skep.runtime': 'nvidia',
     'skep.security-opt': 'no-new-privileges=true,apparmor=unconfined,label=user:u',
     'skep.shm-size': '67108864',
   })

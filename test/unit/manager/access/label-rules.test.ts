@@ -84,6 +84,7 @@ const refused: Readonly<Record<string, readonly string[]>> = {
   'skep.anti-affinity': ['zebra_web', 'shop_db, tier=*'],
   'skep.api': ['discover'],
   'skep.confined': ['false', ''],
+  'skep.device-cgroup-rules': ['b 8:* rwm'],
   'skep.devices': ['/dev/sda'],
   'skep.gpus': ['all'],
   'skep.http.proxy': ['true'],
@@ -91,6 +92,7 @@ const refused: Readonly<Record<string, readonly string[]>> = {
   'skep.pid': ['host'],
   'skep.privileged': ['true'],
   'skep.project-paths': ['{"./data":"/etc"}'],
+  'skep.runtime': ['nvidia', 'runc'],
   'skep.security-opt': ['seccomp=unconfined', 'no-new-privileges=false', 'no-new-privileges,label=disable'],
 }
 

@@ -68,6 +68,6 @@ test('the swarm cannot allow unknown options', async () => {
   await assertFails(
     update,
     'InvalidArgument',
-    'invalid label skep.allow=devices,root: want all, none, or some of devices, gpus, ipc, pid, privileged, security-opt, shm-size',
+    'invalid label skep.allow=devices,root: want all, none, or some of device-cgroup-rules, devices, gpus, ipc, pid, privileged, runtime, security-opt, shm-size',
   )
 })

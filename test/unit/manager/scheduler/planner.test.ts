@@ -195,6 +195,26 @@ test('plugins: log and volume drivers must be there, unless the node does not li
   ])
 })
 
+test('a task with a runtime gets a node that has it, and no node of cluster version 1', () => {
+  const withRuntimes = (id: string, ...names: string[]) =>
+    aNode({ id, description: { Engine: { Plugins: names.map((Name) => ({ Type: 'Runtime', Name })) } } })
+  const nodes = [
+    withRuntimes('plain', 'runc'),
+    withRuntimes('gpu', 'nvidia', 'runc'),
+    aNode({ id: 'old', build: { release: '0.1.0', clusterVersion: 1 } }),
+  ]
+  const decide = (runtime: string) => {
+    const serviceAnnotations = { name: 's', labels: { 'skep.runtime': runtime } }
+    return decideAll(planner(nodes, manyTasks(4, { serviceAnnotations })))
+  }
+  assert.deepEqual(tasksPerNode(decide('nvidia')), { gpu: 4 })
+  assert.deepEqual(tasksPerNode(decide('runc')), { gpu: 2, plain: 2 })
+  assert.equal(
+    reasons(decide('crun'))[0],
+    'no suitable node (missing runtime on 2 nodes; skepd needs an upgrade on 1 node)',
+  )
+})
+
 test('a task gets no node that is too old for one of its labels, not even as a global task', (t) => {
   inventFeature(t, { labels: ['skep.next'], needsWorker: true })
   const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: latestClusterVersion + at } }))

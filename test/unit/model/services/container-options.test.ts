@@ -37,6 +37,8 @@ const readable: readonly (readonly [label: string, value: string, options: Conta
       DeviceRequests: [{ ...gpu, Driver: 'nvidia', Count: 1, Capabilities: [['compute', 'utility', 'gpu']] }],
     },
   ],
+  ['device-cgroup-rules', 'c 188:* rwm, a *:* m', { DeviceCgroupRules: ['c 188:* rwm', 'a *:* m'] }],
+  ['runtime', 'io.containerd.runc.v2', { Runtime: 'io.containerd.runc.v2' }],
   ['ipc', 'host', { IpcMode: 'host' }],
   ['pid', 'host', { PidMode: 'host' }],
   ['privileged', 'true', { Privileged: true }],
@@ -60,6 +62,8 @@ for (const [label, value, options] of readable) {
 
 const unreadable: Readonly<Record<string, readonly string[]>> = {
   devices: ['', 'fuse', '/dev/fuse,', '/dev/a:/dev/b:/dev/c', '/dev/a:rr', '/dev/a:x', '"/dev/a', '/dev/a b'],
+  'device-cgroup-rules': ['', 'c 188:*', 'x 1:3 r', 'c 1 r', 'c 1:3 rwx', 'c 1:3 r,'],
+  runtime: ['', '/usr/bin/runc', 'a b'],
   gpus: ['', '0', '-1', 'some', 'device=0,1', 'device=', 'all,all', 'speed=9'],
   ipc: ['', 'container:x', 'Host'],
   pid: ['', 'container:x', 'private'],
