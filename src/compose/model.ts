@@ -236,6 +236,7 @@ export interface ServiceModel {
   readonly networks?: Named<{
     readonly aliases?: readonly string[]
     readonly driver_opts?: Environment
+    readonly ipv4_address?: string
   } | null>
   readonly network_mode?: string
   /** Entries of the form `SERVICE` or `SERVICE:ALIAS`. */

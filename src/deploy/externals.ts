@@ -10,7 +10,11 @@ import type { Project } from '../compose/project.js'
  * The fields that the checks read. No others are required, because some responses come from the engine, not from Skep.
  */
 const objectShape = new Shape(
-  Type.Object({ Scope: Type.Optional(Type.String()), ClusterVolume: Type.Optional(Type.Unknown()) }),
+  Type.Object({
+    Scope: Type.Optional(Type.String()),
+    Driver: Type.Optional(Type.String()),
+    ClusterVolume: Type.Optional(Type.Unknown()),
+  }),
 )
 
 /**
@@ -23,9 +27,10 @@ const checks = {
     const network = await find(api, 'networks', name)
     const create = quoteCommand(argv('docker network create --driver overlay --attachable', name))
     if (network === undefined) return `network ${name} does not exist; create it with ${create}`
-    return network.Scope === 'swarm'
-      ? undefined
-      : `network ${name} belongs to one host; remove it, and create it again with ${create}`
+    if (network.Scope === 'swarm') return undefined
+    const isLan = network.Driver === 'macvlan' || network.Driver === 'ipvlan'
+    const again = isLan ? 'the same flags and --scope swarm' : create
+    return `network ${name} belongs to one host; remove it, and create it again with ${again}`
   },
   /** Checks that an external volume exists. If it is missing, a node would silently create an empty one. */
   async volumes(api, name, mountTypes) {

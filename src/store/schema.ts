@@ -17,6 +17,8 @@ import type {
   Task,
   Volume,
 } from '../model/objects.js'
+import type { Labels } from '../model/labels/index.js'
+import { listFixedAddresses } from '../model/networks/fixed-addresses.js'
 import { listLiveReleases } from '../model/services/releases.js'
 import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
@@ -46,6 +48,8 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(formatPublishedPort)
+
+const fixedAddresses = (labels: Labels) => listFixedAddresses(labels).map(({ address }) => address)
 
 /**
  * The indexes of secrets and configs. A retired one, which an update has replaced, is not indexed by name or stack. The
@@ -110,6 +114,8 @@ const indexes = {
     ),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
+    /** Finds the services that have a fixed address in any network, such as `172.20.0.53`. */
+    fixedAddress: byReleases(({ Labels }) => fixedAddresses(Labels)),
     /** Finds the services that use a secret, by secret ID. */
     secret: byReleases(referencesOf.secret),
     config: byReleases(referencesOf.config),
@@ -141,6 +147,7 @@ const indexes = {
       ({ networks }: Task) => networks,
       (networks) => networks.map(({ networkId }) => networkId),
     ),
+    fixedAddress: indexBy(({ serviceAnnotations }: Task) => serviceAnnotations.labels, fixedAddresses),
     /** Finds the tasks that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,

@@ -68,7 +68,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     'disable interval retries test timeout start_period start_interval',
   ),
   ...keys(honoured, `${service}logging.`, 'driver options'),
-  ...keys(honoured, `${service}networks.*.`, 'aliases driver_opts'),
+  ...keys(honoured, `${service}networks.*.`, 'aliases driver_opts ipv4_address'),
   ...keys(honoured, `${service}ports.*.`, 'mode host_ip target published protocol'),
   ...keys(honoured, `${service}ulimits.*.`, 'hard soft'),
   ...keys(
@@ -163,9 +163,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     `${service}gpus.*.options ${reservations}devices.*.options`,
   ),
   ...keys(
-    refused("a swarm gives each new task another address; remove it, and use the service's name or an alias"),
+    refused("a swarm can fix only an IPv4 address; remove it, and use ipv4_address or the service's name"),
     service,
-    'mac_address networks.*.mac_address networks.*.ipv4_address networks.*.ipv6_address networks.*.link_local_ips',
+    'mac_address networks.*.mac_address networks.*.ipv6_address networks.*.link_local_ips',
   ),
   [`${service}networks.*.interface_name`]: refused('a swarm names the interfaces itself; remove it'),
   ...keys(
@@ -189,7 +189,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ),
   'networks.*.driver': refused(
     'nodes would give out the same addresses; create the network with --scope swarm and --config-from, and mark it `external: true`',
-    /^(macvlan|ipvlan)$/,
+    /^ipvlan$/,
   ),
 }
 

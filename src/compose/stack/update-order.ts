@@ -1,6 +1,7 @@
 // Chooses `start-first` as the default update order where it avoids downtime and is safe. Docker's default is
 // `stop-first`.
 import type { Dependency } from '../../model/stacks/dependencies.js'
+import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import type { ComposeService } from '../../model/objects.js'
 import { listWritableMounts } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
@@ -28,7 +29,7 @@ export function withStartFirst(spec: ServiceSpec, dependencies: readonly Depende
 function canOverlap(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
   const runsToCompletion = isJob(spec) || isAwaited(spec, dependencies)
   const writesData = listWritableMounts(spec).length > 0
-  return !runsToCompletion && !writesData && !usesHost(spec)
+  return !runsToCompletion && !writesData && !usesHost(spec) && !hasFixedAddress(spec.Labels)
 }
 
 /**

@@ -29,15 +29,16 @@ export class AddressPool {
     return Number(this.#last - this.#first + 1n)
   }
 
-  /** Allocates the next free address. Returns undefined if the pool is exhausted. */
-  next(): IpAddress | undefined {
+  /** Allocates the next free address that is not reserved. Returns undefined if the pool is exhausted. */
+  next(isReserved?: (address: IpAddress) => boolean): IpAddress | undefined {
     const count = this.freeCount === 0 ? 0 : this.size
     for (let tried = 0; tried < count; tried++) {
       const value = this.#cursor
       this.#cursor = value >= this.#last ? this.#first : value + 1n
-      if (this.#taken.has(value)) continue
+      const address = { family: this.subnet.family, value }
+      if (this.#taken.has(value) || isReserved?.(address)) continue
       this.#taken.add(value)
-      return { family: this.subnet.family, value }
+      return address
     }
     return undefined
   }

@@ -1,16 +1,19 @@
 import { isDeepStrictEqual } from 'node:util'
 import { getStackVisibility } from '../../model/access/visibility.js'
+import { findFixedAddress, listFixedAddresses } from '../../model/networks/fixed-addresses.js'
 import { withoutPrefix } from '../../model/networks/ip.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
-import type {
-  Cluster,
-  Endpoint,
-  Network,
-  Node,
-  Service,
-  Task,
-  TaskNetwork,
-  VirtualIP,
+import { isLostNode } from '../../model/nodes/node-absence.js'
+import {
+  getHostname,
+  type Cluster,
+  type Endpoint,
+  type Network,
+  type Node,
+  type Service,
+  type Task,
+  type TaskNetwork,
+  type VirtualIP,
 } from '../../model/objects.js'
 import { listLiveReleases, getRelease } from '../../model/services/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
@@ -19,6 +22,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
+import { findBlockingTask, findVirtualIpOwner, isReserved } from '../policy/fixed-addresses.js'
 import { getDefaultPools } from './default-pools.js'
 import { AllocationError, NetworkSpaces, type NetworkPatch } from './network-space.js'
 import { NumberSpace } from './number-space.js'
@@ -41,7 +45,7 @@ export class Allocation {
   readonly #ports = new PortSpace()
   readonly #nodeIndexes = new NumberSpace(1, lastNodeIndex)
   readonly #indexOfNode = new Map<string, number>()
-  /** Addresses of tasks, by task ID. */
+  /** Addresses of tasks, by task ID. Fixed addresses are only in the store. */
   readonly #held = new Map<string, readonly Held[]>()
   readonly #virtualIps = new Map<string, readonly VirtualIP[]>()
   /** The VIPs of removed services by name, oldest first. They are not reserved. */
@@ -78,12 +82,13 @@ export class Allocation {
     this.#indexOfNode.set(id, index)
   }
 
-  restoreTask({ id, status, networks, migrated }: Task): void {
+  restoreTask({ id, status, networks, migrated, serviceAnnotations }: Task): void {
     // The addresses on a NEW task are only requested, not yet allocated, unless the task was migrated from Docker.
     if ((status.state === TaskState.New && migrated === undefined) || status.state > TaskState.Running) return
-    const held = networks.flatMap(({ networkId, addresses }) =>
-      addresses.map((addr) => ({ networkId, addr })),
-    )
+    const fixed = listFixedAddresses(serviceAnnotations.labels).map(({ address }) => address)
+    const held = networks
+      .flatMap(({ networkId, addresses }) => addresses.map((addr) => ({ networkId, addr })))
+      .filter(({ addr }) => !fixed.includes(withoutPrefix(addr)))
     for (const { networkId, addr } of held) this.#networks.restoreAddress(networkId, addr)
     if (held.length > 0) this.#held.set(id, held)
   }
@@ -125,7 +130,7 @@ export class Allocation {
     try {
       for (const networkId of new Set(desired)) {
         const kept = held.filter((virtualIp) => virtualIp.networkId === networkId)
-        virtualIPs.push(...(kept.length > 0 ? kept : this.#newVirtualIps(networkId, service.spec.Name)))
+        virtualIPs.push(...(kept.length > 0 ? kept : this.#newVirtualIps(view, networkId, service.spec.Name)))
       }
       // After a rollback, the service gets the same automatic port numbers as before.
       const { ports = [] } = endpointWith(service, spec) ?? current ?? {}
@@ -185,8 +190,13 @@ export class Allocation {
       const networks = listTaskNetworks(view, task, service, this.#ingressId).map(
         ({ networkId, aliases }) => {
           const requested = task.networks.find((network) => network.networkId === networkId)?.addresses
-          const addresses = this.#networks.nextAddresses(networkId, requested)
-          taken.push(...addresses.map((addr) => ({ networkId, addr })))
+          const fixed = claimFixedAddress(view, task, networkId)
+          const addresses = this.#networks.nextAddresses(networkId, {
+            requested,
+            fixed,
+            isReserved: (address) => isReserved(view, networkId, address),
+          })
+          for (const addr of addresses) if (withoutPrefix(addr) !== fixed) taken.push({ networkId, addr })
           return { networkId, addresses, aliases }
         },
       )
@@ -224,13 +234,15 @@ export class Allocation {
    * Allocates one VIP per IP family. A network without addresses yields one VIP with an empty address.
    * @throws {AllocationError}
    */
-  #newVirtualIps(networkId: string, serviceName: string): readonly VirtualIP[] {
+  #newVirtualIps(view: View, networkId: string, serviceName: string): readonly VirtualIP[] {
+    const isFixed = (address: string) => isReserved(view, networkId, address)
     const former = (this.#formerVirtualIps.get(serviceName) ?? [])
       .filter(
         (virtualIp) => virtualIp.networkId === networkId && this.#networks.isFree(networkId, virtualIp.addr),
       )
       .map(({ addr }) => withoutPrefix(addr))
-    const addresses = this.#networks.nextAddresses(networkId, former)
+      .filter((address) => !isFixed(address))
+    const addresses = this.#networks.nextAddresses(networkId, { requested: former, isReserved: isFixed })
     return (addresses.length === 0 ? [''] : addresses).map((addr) => ({ networkId, addr }))
   }
 
@@ -254,6 +266,30 @@ export class Allocation {
   }
 }
 
+/**
+ * Returns the task's fixed address in a network, if it has one.
+ * @throws {AllocationError} if the address is not free yet.
+ */
+function claimFixedAddress(view: View, task: NewObject<Task>, networkId: string): string | undefined {
+  const network = view.networks.get(networkId)
+  const address = findFixedAddress(task.serviceAnnotations.labels, network?.spec.Name)
+  if (network === undefined || address === undefined) return undefined
+  const refusal = (reason: string) =>
+    new AllocationError(`address ${address} in network ${network.spec.Name} ${reason}`, networkId)
+  // An automatic rollback can bring back an address that was no longer reserved.
+  if (findVirtualIpOwner(view, networkId, address) !== undefined)
+    throw refusal('has become the virtual IP of a service: choose another one')
+  const holder = findBlockingTask(view, task, network)
+  if (holder === undefined) return address
+  const node = view.nodes.get(holder.nodeId)
+  if (node === undefined) throw refusal('belongs to another task')
+  throw refusal(
+    isLostNode(node)
+      ? `may still be in use on ${getHostname(node)}, which is down: if its containers have stopped, drain that node`
+      : `is still in use on ${getHostname(node)}`,
+  )
+}
+
 function subtractVirtualIps(
   virtualIps: readonly VirtualIP[],
   kept: readonly VirtualIP[],
@@ -265,7 +301,8 @@ function subtractVirtualIps(
 
 /**
  * Returns the IDs of the networks in which a release needs a VIP: first the ingress network, if it publishes a port on
- * the routing mesh, then those in its spec. Omits networks that do not exist.
+ * the routing mesh, then those in its spec. Omits networks that do not exist, and those in which its name must
+ * lead to a fixed address.
  */
 function listVipNetworkIds(
   view: View,
@@ -276,7 +313,10 @@ function listVipNetworkIds(
   const usesIngress = (spec.EndpointSpec?.Ports ?? []).some(isIngress)
   const targets = joinedNetworks(spec).flatMap(({ Target }) => Target ?? [])
   if (usesIngress && ingressId !== undefined) targets.unshift(ingressId)
-  return targets.filter((networkId) => view.networks.get(networkId) !== undefined)
+  return targets.filter((networkId) => {
+    const network = view.networks.get(networkId)
+    return network !== undefined && findFixedAddress(spec.Labels, network.spec.Name) === undefined
+  })
 }
 
 function listTaskNetworks(

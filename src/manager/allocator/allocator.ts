@@ -4,12 +4,16 @@ import { tryOr } from '../../env/expected-errors.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
+import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import { formatPublishedPort } from '../../model/networks/host-ports.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
 import { listPortsInUse } from '../policy/ports-in-use.js'
-import { listEarlierReleases, getRelease } from '../../model/services/releases.js'
+import { listEarlierReleases, listLiveReleases, getRelease } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
@@ -95,7 +99,7 @@ class Allocator implements Loop {
    * addresses at once. If a hook cannot allocate, it returns the object unchanged, and a later tick handles it.
    */
   completeService(tx: Tx, service: NewObject<Service>): NewObject<Service> {
-    if (!this.#canAllocate('services')) return service
+    if (!this.#canAllocate('services') || mayTakeFixedAddress(tx, service)) return service
     return tryComplete(service, () => {
       const endpoint = this.#allocation.allocateService(tx, service)
       return { ...service, endpoint }
@@ -199,6 +203,10 @@ class Allocator implements Loop {
         }
         break
       default:
+    }
+    if (mayFreeFixedAddress(change)) {
+      this.#retry('services')
+      this.#retry('tasks')
     }
     this.#retryFreed()
   }
@@ -478,6 +486,26 @@ class Allocator implements Loop {
     if (task !== undefined && task.status.err !== reason)
       tx.update('tasks', id, { status: { ...task.status, timestampMs: tx.nowMs, err: reason } })
   }
+}
+
+/**
+ * Whether a new service's virtual IP could be the fixed address of a service that the same deployment writes later. Only
+ * networks with a chosen subnet have fixed addresses.
+ */
+function mayTakeFixedAddress(view: View, service: NewObject<Service>): boolean {
+  if (getStackName(service) === undefined) return false
+  return joinedNetworks(service.spec).some(
+    ({ Target }) => view.networks.get(Target)?.spec.IPAM?.Config?.length,
+  )
+}
+
+/** Whether a change may free a fixed address, or alter the reason why a task waits for one. */
+function mayFreeFixedAddress({ table, before, after }: Change): boolean {
+  if (before === undefined) return false
+  if (table === 'services') return listLiveReleases(before).some(({ spec }) => hasFixedAddress(spec.Labels))
+  if (table === 'tasks')
+    return before.networks.length > 0 && hasFixedAddress(before.serviceAnnotations.labels)
+  return table === 'nodes' && (isLostNode(before) || isLostNode(after))
 }
 
 /** Whether the task is in state NEW and is still meant to run. */

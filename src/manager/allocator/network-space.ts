@@ -1,6 +1,7 @@
 import {
   formatIp,
   formatIpSubnet,
+  isInSubnet,
   parseIp,
   parseIpSubnet,
   type IpAddress,
@@ -44,6 +45,16 @@ interface Space {
   readonly vxlanIds: readonly number[]
   /** The network's address pools, IPv4 first. */
   readonly pools: readonly AddressPool[]
+}
+
+/** What a task or a service asks of a network. All addresses are without a prefix length. */
+interface AddressRequest {
+  /** Addresses that a user chose, or that the service had before. */
+  readonly requested?: readonly string[] | undefined
+  /** The task's fixed IPv4 address. The caller has checked that it is free, and no pool records it. */
+  readonly fixed?: string | undefined
+  /** Whether an address is the fixed one of some service. */
+  readonly isReserved?: (address: string) => boolean
 }
 
 const families: readonly IpFamily[] = [4, 6]
@@ -123,21 +134,24 @@ export class NetworkSpaces {
   /**
    * Allocates one address per IP family of a network, IPv4 first, in the form `10.0.1.5/24`. Returns an empty list for
    * a network without addresses.
-   * @param requested addresses that a user chose, without a prefix length.
    * @throws {AllocationError} without allocating anything, if an address is unavailable or the network is not
    * allocated.
    */
-  nextAddresses(networkId: string, requested: readonly string[] = []): readonly string[] {
+  nextAddresses(
+    networkId: string,
+    { requested = [], fixed, isReserved }: AddressRequest = {},
+  ): readonly string[] {
     const space = this.#spaces.get(networkId)
     if (space === undefined) throw new AllocationError(`network ${networkId} is not allocated yet`, networkId)
+    const isFixed = (address: IpAddress) => address.family === 4 && isReserved?.(formatIp(address)) === true
     const taken: string[] = []
-    for (const family of families) {
+    for (const family of fixed === undefined ? families : families.slice(1)) {
       const pools = space.pools.filter(({ subnet }) => subnet.family === family)
       if (pools.length === 0) continue
       const chosen = requested
         .flatMap((text) => parseHostAddress(text) ?? [])
         .find((address) => address.family === family)
-      const address = chosen === undefined ? findFirstFree(pools) : takeGiven(pools, chosen)
+      const address = chosen === undefined ? findFirstFree(pools, isFixed) : takeGiven(pools, chosen, isFixed)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
         throw new AllocationError(
@@ -149,7 +163,7 @@ export class NetworkSpaces {
       }
       taken.push(address)
     }
-    return taken
+    return fixed === undefined ? taken : [withPrefixLength(space, fixed), ...taken]
   }
 
   isFree(networkId: string, address: string): boolean {
@@ -262,15 +276,29 @@ function listRequestedConfigs({ spec }: Network) {
 const auxiliaryAddresses = (network: Network) =>
   listAuxiliaryAddresses(network).flatMap((text) => parseIp(text) ?? [])
 
-function findFirstFree(pools: readonly AddressPool[]): string | undefined {
+/** Adds the prefix length of the address's subnet. Only the nodes know that of a node-local network. */
+function withPrefixLength({ pools }: Space, text: string): string {
+  const address = parseIp(text)
+  const pool = address && pools.find(({ subnet }) => isInSubnet(subnet, address))
+  return `${text}/${pool?.subnet.prefixLength ?? 32}`
+}
+
+type AddressTest = (address: IpAddress) => boolean
+
+function findFirstFree(pools: readonly AddressPool[], isReserved: AddressTest): string | undefined {
   for (const pool of pools) {
-    const address = pool.next()
+    const address = pool.next(isReserved)
     if (address !== undefined) return pool.format(address)
   }
   return undefined
 }
 
-function takeGiven(pools: readonly AddressPool[], address: IpAddress): string | undefined {
+function takeGiven(
+  pools: readonly AddressPool[],
+  address: IpAddress,
+  isReserved: AddressTest,
+): string | undefined {
+  if (isReserved(address)) return undefined
   // Several ranges can share a subnet. Try the one that contains the address first, so that it reserves the address.
   const containing = pools.filter((pool) => pool.isFree(address))
   for (const pool of [...containing, ...pools]) {

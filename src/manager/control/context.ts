@@ -8,6 +8,7 @@ import type { KeyPart } from '../keys/key-state.js'
 import type { WhyUnreachable } from '../policy/reachable-manager.js'
 import type { Control } from './interface.js'
 import { findService } from './lookup.js'
+import { checkFixedAddresses } from './fixed-addresses.js'
 
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
@@ -40,8 +41,9 @@ export interface ControlPart extends KeyPart {
   secretUsers?(view: View, secretName: string): readonly Service[]
 }
 
-/** Lets each feature check a service. See `ControlPart.admitService`. */
+/** Checks a service's fixed addresses, and lets each feature check it. See `ControlPart.admitService`. */
 export function admitService(parts: readonly ControlPart[], tx: Tx, id: string, before?: ServiceSpec): void {
+  checkFixedAddresses(tx, findService(tx, id), before)
   for (const part of parts) part.admitService?.(tx, findService(tx, id), before)
 }
 

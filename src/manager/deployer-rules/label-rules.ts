@@ -130,6 +130,8 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   // `spec-rules.ts` checks that the image belongs to the stack.
   'skep.image': free,
   'skep.ingress': free,
+  // In a shared network, peers may trust an address.
+  'skep.ip': (_value, scope) => byGrant('label')('skep.ip', scope),
   'skep.ipc': only('none', 'private'),
   'skep.lb': free,
   'skep.lb.idle': free,

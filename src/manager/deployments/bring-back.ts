@@ -6,6 +6,7 @@ import { newId } from '../../env/id.js'
 import { getStackVisibility } from '../../model/access/visibility.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
+import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
@@ -70,8 +71,9 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
       for (const successor of successors) throwIfRefused(findObstacleToDeployer(tx, successor.spec))
     }
     for (const successor of successors) {
-      // A successor stays if it can, so that the user can read its logs.
-      if (rivals.includes(successor)) deleteService(tx, successor.id)
+      // A successor stays if it can, so that the user can read its logs. Its tasks cannot give up an address.
+      if (rivals.includes(successor) || hasFixedAddress(successor.spec.Labels))
+        deleteService(tx, successor.id)
       else unpublishSuccessor(tx, successor)
     }
 
@@ -88,7 +90,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
 }
 
 interface Conflicts {
-  /** The new services that use a port, a route or data of the displaced service. */
+  /** The new services that use a port, a route, an address or data of the displaced service. */
   readonly successors: readonly Service[]
   /**
    * The successors that would conflict with the displaced service even without their ports and routes, for example over
@@ -143,7 +145,7 @@ function withNetworkIds(tx: Tx, spec: WithName<ServiceSpec>): WithName<ServiceSp
 function withoutPortsAndRoutes(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
   const { Ports: _, ...EndpointSpec } = spec.EndpointSpec ?? {}
   const kept = Object.entries(spec.Labels ?? {}).filter(
-    ([name]) => !/^skep\.(http|update\.errors)\b/.test(name),
+    ([name]) => !/^skep\.(http|ip|update\.errors)\b/.test(name),
   )
   return { ...spec, EndpointSpec, Labels: Object.fromEntries(kept) }
 }

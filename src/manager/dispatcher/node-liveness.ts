@@ -192,14 +192,14 @@ export class NodeLiveness {
   /** Handles a graceful stop of the node's daemon or host. A node that is down stays down. */
   stopping(nodeId: string, scope: StopScope): void {
     if (!this.#watched.has(nodeId)) return
-    if (scope === 'host') this.left(nodeId, 'the host has shut down')
+    if (scope === 'host') this.left(nodeId, 'the host has shut down', 'engine-stopped')
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
   /** Marks a node as down because it is leaving, or its host or engine has stopped. It may still report statuses. */
-  left(nodeId: string, reason: string): void {
+  left(nodeId: string, reason: string, evidence?: 'engine-stopped'): void {
     this.forget(nodeId)
-    this.#down(nodeId, reason, { wasAnnounced: true })
+    this.#down(nodeId, reason, { wasAnnounced: true, ...(evidence && { evidence }) })
   }
 
   /** Cancels all timers and probes of the node. */
@@ -291,11 +291,12 @@ export class NodeLiveness {
       return
     }
     this.forget(nodeId)
-    const isUnknown = this.#view.nodes.get(nodeId)?.status.state === 'unknown'
-    this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`)
+    const { state, evidence } = this.#view.nodes.get(nodeId)?.status ?? {}
+    const message = `heartbeat failure${state === 'unknown' ? ' for node in "unknown" state' : ''}`
+    this.#down(nodeId, message, evidence === 'engine-stopped' ? { evidence } : {})
   }
 
-  #down(nodeId: string, message: string, more: Pick<Node['status'], 'wasAnnounced'> = {}): void {
+  #down(nodeId: string, message: string, more: Pick<Node['status'], 'wasAnnounced' | 'evidence'> = {}): void {
     this.#env.log.warn({ node: nodeId, reason: message }, 'node is down')
     this.#write(nodeId, { state: 'down', message, ...more })
   }

@@ -2,6 +2,8 @@
 // replace it. To "commit" the candidate means to make it the current task. A task is "prepared" once its node has
 // pulled the image and created the container (state READY). A release is one version of the service's spec.
 import { isDeepStrictEqual } from 'node:util'
+import { fixedAddressLabel } from '../../model/networks/fixed-addresses.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import { createdClusterMs, type Node, type Release, type Task } from '../../model/objects.js'
 import { isHeldBack, getRelease } from '../../model/services/releases.js'
 import { isSite } from '../../model/services/sites.js'
@@ -22,6 +24,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { awaitsVerdict, isPaused } from '../../model/services/update-state.js'
+import { findAddressUser } from '../policy/fixed-addresses.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, hasSlotOnNode, meetsConstraints } from './node.js'
 import {
@@ -132,6 +135,11 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
     if (staysDown(service, current)) return []
     return [create({ ...nextTask, ...inheritRestartState(release, current) })]
   }
+
+  // A node that is down may still use the task's fixed address. The next task waits in the allocator, which says why.
+  const addressUser = findAddressUser(current, view.tasks, nodeOf)
+  if (addressUser && current.desiredState === TaskState.Ready && isLostNode(nodeOf(addressUser.nodeId)))
+    return [stop(current), create({ ...nextTask, ...inheritRestartState(release, current) })]
 
   // The task has taken the slot from an earlier release, but its process has not started.
   if (wouldRevert(service, current)) {
@@ -255,7 +263,11 @@ function takeOverFromIdle(candidate: Task, current: Task, view: SlotView): Actio
  */
 function lacksOnlyAddress(current: Task, candidate: Task, view: SlotView): boolean {
   if (!lacksAddress(candidate) || isDead(current) || current.networks.length === 0) return false
+  const [before, after] = [current, candidate].map(
+    (task) => task.serviceAnnotations.labels[fixedAddressLabel],
+  )
   return (
+    before === after &&
     isDeepStrictEqual(current.spec.Networks, candidate.spec.Networks) &&
     view.fitsInsteadOf(candidate, current)
   )
@@ -279,6 +291,8 @@ function start(task: Task, view: SlotView): Actions {
   if (task.desiredState !== TaskState.Ready) return []
   // Another task still holds its port or resources.
   if (task.assignment?.insteadOf !== undefined) return []
+  // Unlike the wait below, this one has no timeout, because two containers must never have one address.
+  if (findAddressUser(task, view.tasks, view.nodeOf) !== undefined) return []
   const delayMs = promotionDelayMs(task, view)
   if (delayMs > 0) return [wait(delayMs)]
   return [{ kind: 'start', task }]

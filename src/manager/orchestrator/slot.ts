@@ -2,6 +2,7 @@
 // The slot outlives its tasks, and a restart or an update puts a new task into it. A release is one version of the
 // service's spec. During an update, different slots run different releases.
 import { groupBy } from '../../env/group-by.js'
+import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
 import { isHeldBack } from '../../model/services/releases.js'
@@ -169,10 +170,12 @@ export function chooseUpdateOrder(
 ): UpdateRules['order'] | undefined {
   // The old task has a port, resources or data that the new one needs.
   if (successor?.assignment?.insteadOf !== undefined) return 'stop-first'
+  const { service } = context
+  // An automatic rollback can combine a fixed address with the order of another spec.
+  if ([service.spec.Labels, task.serviceAnnotations.labels].some(hasFixedAddress)) return 'stop-first'
   // Rebalancing is optional, so it must cause no downtime.
   if (getMoveTarget(task, context) !== undefined) return 'start-first'
 
-  const { service } = context
   if (checksOverlap(service)) {
     const overlap = successor?.rollout?.overlap
     if (overlap === undefined) return undefined

@@ -2,7 +2,7 @@
 // chooses remedies that fit the cause.
 import { groupBy } from '../../env/group-by.js'
 import { formatDuration, second } from '../../model/text/duration.js'
-import type { Service, Task } from '../../model/objects.js'
+import { getHostname, type Node, type Service, type Task } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { argv } from '../../model/text/shell.js'
@@ -23,6 +23,7 @@ import {
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
+import { findBlockingTask } from '../policy/fixed-addresses.js'
 import { findChangedFiles } from '../data/changed-files.js'
 import { describeWait } from '../data/waits.js'
 import { meetsConstraints } from '../orchestrator/node.js'
@@ -172,6 +173,18 @@ function listAwaitedNodes(view: View, service: Service, active: readonly Task[])
   return fitting.every(({ status }) => status.state === 'down') ? fitting.map(({ id }) => id) : []
 }
 
+/** Returns a node that is down, and may still use the fixed address for which one of these tasks waits. */
+function findDownAddressHolder(view: View, active: readonly Task[]): Node | undefined {
+  for (const task of active.filter(lacksAddress)) {
+    for (const { Target } of task.spec.Networks ?? []) {
+      const network = view.networks.get(Target)
+      const node = network && view.nodes.get(findBlockingTask(view, task, network)?.nodeId)
+      if (node?.status.state === 'down') return node
+    }
+  }
+  return undefined
+}
+
 function suggestUsualRemedies(
   { view, nowMs }: ProblemFacts,
   service: Service,
@@ -189,6 +202,11 @@ function suggestUsualRemedies(
   }
   const explain = { text: 'See what it waits for.', command: argv('skep explain', name) }
   const active = view.tasks.by('service', service.id).filter(isActiveTask)
+  const holder = findDownAddressHolder(view, active)
+  if (holder !== undefined) {
+    const text = `If ${getHostname(holder)} is switched off, free the address. If it is only cut off, reconnect it instead.`
+    return [{ text, command: argv('docker node update --availability drain', holder.id) }]
+  }
   switch (state.state) {
     case 'pending':
       if (active.some(({ status }) => status.isStopped))

@@ -25,6 +25,7 @@ import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { findDataLocations, listRequiredCopies } from '../data/locations.js'
+import { listRequiredLans, type Lan } from './lans.js'
 import { listClusterMounts, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
@@ -59,6 +60,8 @@ export interface Requirements {
   readonly features: readonly FeatureGate[]
   /** Whether the task joins overlay networks (ingress included), and whether any of them is encrypted. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
+  /** The LANs to which the node must belong. Nearly always empty. */
+  readonly lans: readonly Lan[]
   /** Whether the task may run on a simulated node although the swarm has real ones. */
   readonly allowsSimulated: boolean
   /** The ports that the task publishes in host mode, such as `80/tcp`. */
@@ -132,6 +135,7 @@ export function getRequirements(
     platforms: Placement?.Platforms ?? [],
     features: listRequiredFeatures(task),
     overlay: getOverlayRequirement(task, facts),
+    lans: listRequiredLans(facts.view, task, constraints),
     allowsSimulated: allowsSimulatedNodes(facts.view),
     hostPorts: listHostPorts(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,

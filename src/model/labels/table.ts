@@ -14,6 +14,7 @@ import {
 } from './parsers.js'
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
+import { fixedAddresses } from './fixed-addresses.js'
 import { httpsUrl, redirectedNames, routes, secretName, fraction, subnets, tls } from './http.js'
 import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
@@ -185,6 +186,12 @@ export const labelTable = {
     value: oneOf('preserve', 'snat', 'local'),
     default: 'preserve',
     doc: '[How the routing mesh treats clients](networks.md#change-how-connections-are-spread)',
+  },
+  'skep.ip': {
+    ...replacingTasks,
+    since: 2,
+    value: fixedAddresses,
+    doc: '[The fixed addresses of the only replica](networks.md#fixed-addresses)',
   },
   'skep.lb': {
     ...forWorkers,

@@ -18,7 +18,7 @@ export interface Node extends Meta {
     readonly sinceMs?: number
     /** If the node is down, and was disconnected before: since when, in cluster time. */
     readonly disconnectedAtMs?: number
-    /** Indicates whether the node's containers are still running. Set only while it is `disconnected`. */
+    /** Indicates whether a `disconnected` node's containers still run. A `down` node keeps only `engine-stopped`. */
     readonly evidence?: Evidence
     /** Set if the node itself reported that it is going down: it left the swarm, or its host or engine stopped. */
     readonly wasAnnounced?: true

@@ -24,6 +24,7 @@ const composeKeys = new Map(
     'Labels[skep.device-cgroup-rules]': 'device_cgroup_rules',
     'Labels[skep.devices]': 'devices',
     'Labels[skep.gpus]': 'gpus',
+    'Labels[skep.ip]': 'networks',
     'Labels[skep.ipc]': 'ipc',
     'Labels[skep.pid]': 'pid',
     'Labels[skep.privileged]': 'privileged',

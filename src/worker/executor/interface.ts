@@ -218,7 +218,7 @@ export interface Controller {
   waitWhileStopped?(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>
-  /** Deletes the secrets and configs of a task that has ended. Its container stays, for its logs. */
+  /** Deletes the secrets and configs of an ended task, and frees its fixed address. Its container stays, for its logs. */
   removeFiles?(): Promise<void>
   /**
    * Removes the task's container and everything else that the task left on the node.

@@ -88,6 +88,7 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'a device': label('skep.devices', '/dev/sda'),
     'a rule for devices': label('skep.device-cgroup-rules', 'b *:* rwm'),
     'a runtime': label('skep.runtime', 'runc'),
+    'a fixed address': label('skep.ip', 'shop_default=10.0.1.9'),
     'a GPU': label('skep.gpus', 'all'),
     privileged: label('skep.privileged', 'true'),
     "the host's processes": label('skep.pid', 'host'),

@@ -4,7 +4,7 @@ import { checkKeys } from '../keys.js'
 import type { Project } from '../../project.js'
 import type { Adaptation, KeyReport, PortOwners, KeyRefusal } from '../report.js'
 import { adaptNames } from './names.js'
-import { adaptNetworks } from './networks.js'
+import { adaptFixedAddresses, adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
 import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
@@ -42,7 +42,8 @@ const checkMountTargets: Adaptation = (model, report) => {
 
 /**
  * The steps that adapt a Compose project to a swarm, in order. `adaptPorts` must run first, because it reads the
- * networks as the user wrote them. `adaptSwarmNames` renames services, so it must run last.
+ * networks as the user wrote them. `adaptSwarmNames` renames services and networks, so only the step that needs
+ * the new names follows it.
  */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
@@ -52,6 +53,7 @@ const adaptations: readonly Adaptation[] = [
   adaptVolumesFrom,
   escapeTemplates,
   adaptSwarmNames,
+  adaptFixedAddresses,
 ]
 
 /**

@@ -1,6 +1,8 @@
 import { mapValues, ownValue } from '../../../env/own.js'
+import { fixedAddressLabel } from '../../../model/networks/fixed-addresses.js'
+import { parseIp } from '../../../model/networks/ip.js'
 import type { NetworkModel } from '../../model.js'
-import { mapServices, type Adaptation, type KeyReport } from '../report.js'
+import { mapServices, withLabel, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 
@@ -34,6 +36,37 @@ export const adaptNetworks: Adaptation = (model, report) => {
   })
   return { ...adapted, networks }
 }
+
+/** Whether the stack creates this network, and it puts containers into their host's LAN. */
+export function isMacvlan({ driver, external }: NetworkModel): boolean {
+  return driver === 'macvlan' && external !== true
+}
+
+/**
+ * Moves each `ipv4_address` into a label, because service specs have no such field. In a macvlan, every service needs one,
+ * because each engine would choose the other addresses by itself.
+ */
+export const adaptFixedAddresses: Adaptation = (model, report) =>
+  mapServices(model, (service, key) => {
+    const entries: string[] = []
+    for (const [networkKey, settings] of Object.entries(service.networks ?? {})) {
+      const network = model.networks[networkKey]
+      const address = settings?.ipv4_address
+      if (network === undefined) continue
+      if (address) {
+        const path = ['services', key, 'networks', networkKey, 'ipv4_address']
+        if (parseIp(address)?.family !== 4)
+          report.refuse(path, `${address} is not an IPv4 address; write one such as 172.20.0.53`)
+        entries.push(`${network.name}=${address}`)
+      } else if (isMacvlan(network)) {
+        report.refuse(
+          ['networks', networkKey, 'driver'],
+          `nodes would give out the same addresses; give ${key} an ipv4_address, or create the network with --scope swarm and --config-from, and mark it \`external: true\``,
+        )
+      }
+    }
+    return entries.length === 0 ? service : withLabel(service, fixedAddressLabel, entries.sort().join())
+  })
 
 function toOverlay(
   key: string,

@@ -2,7 +2,7 @@ import { isIP } from 'node:net'
 import { groupBy } from '../../../env/group-by.js'
 import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ComposeModel, PortModel, ServiceModel } from '../../model.js'
-import { bridgeOptionPrefix, isBridge } from './networks.js'
+import { bridgeOptionPrefix, isBridge, isMacvlan } from './networks.js'
 import { toServiceName } from './swarm-names.js'
 import { mapServices, withLabel, type Adaptation, type KeyReport } from '../report.js'
 
@@ -75,10 +75,11 @@ function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, mod
   if (mode !== undefined) return ['host', 'none'].includes(mode) ? `network_mode is ${mode}` : undefined
   // Compose does not publish the ports of a service whose networks are all internal bridges. Internal overlay networks
   // do not count: such a file was written for a swarm, which publishes the ports anyway.
-  const isClosed = Object.keys(networks)
+  const open = Object.keys(networks)
     .flatMap((key) => model.networks[key] ?? [])
-    .every((network) => network.internal === true && isBridge(network))
-  return isClosed ? 'all networks of the service are internal' : undefined
+    .filter((network) => network.internal !== true || !isBridge(network))
+  if (open.length === 0) return 'all networks of the service are internal'
+  return open.every(isMacvlan) ? "clients reach the service at its own address in the host's LAN" : undefined
 }
 
 /** Returns the host address for ports that name none, from the option `host_binding_ipv4` of the service's networks. */

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { byText } from '../../../env/order.js'
 import { getStackVisibility } from '../../../model/access/visibility.js'
 import type { Pruned } from '../../../model/stacks/deployment.js'
+import { listFixedAddresses } from '../../../model/networks/fixed-addresses.js'
 import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'
@@ -28,7 +29,7 @@ import { outdatedError } from '../../../model/errors.js'
 
 /**
  * Handles the services that a stack no longer lists. It removes a service at once only if a new service needs its
- * route, port or data, if it has never run, or if the new stack has no services. Other removals are deferred.
+ * route, port, address or data, if it has never run, or if the new stack has no services. Other removals are deferred.
  */
 export function* dropServices(
   tx: Tx,
@@ -94,7 +95,7 @@ export function findNeededResource(
   return listClaims(view, { spec }).find((claim) => taken.includes(claim) && !shared.includes(claim))
 }
 
-/** Describes what a service needs exclusively: its published ports, the host's network, and its writable mounts. */
+/** Describes what a service needs exclusively: its published ports and addresses, the host's network, and its data. */
 function listClaims(
   view: View,
   { spec, endpoint }: Pick<Service, 'endpoint'> & { readonly spec: ServiceSpec },
@@ -105,6 +106,8 @@ function listClaims(
     .filter(({ PublishedPort }) => PublishedPort)
     .map((port) => `port ${formatPublishedPort(port)}`)
   if (isOnHost) claims.push("ports in the host's network")
+  for (const { networkName, address } of listFixedAddresses(spec.Labels))
+    claims.push(`address ${address} in ${networkName}`)
   for (const { Source } of listWritableMounts(spec)) claims.push(`data in ${Source}`)
   return claims
 }

@@ -5,11 +5,13 @@ import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/networks/data-path.js'
 import { getEncryptionPhase, hasTunnels, type EncryptionPhase } from '../../../model/networks/encryption.js'
+import { listFixedAddresses } from '../../../model/networks/fixed-addresses.js'
 import { getAwaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
 import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { isDesired, isOpeningPorts, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Commit, View } from '../../../store/store.js'
+import { listHolders, ownsRoute } from '../../policy/fixed-addresses.js'
 import { listKeptPorts } from '../../policy/good-release.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type ClaimConflict } from './claims.js'
@@ -161,6 +163,7 @@ export class NetworkIndex {
           break
         case 'tasks':
           this.setTask(change.id, change.after)
+          this.#rereadHolders(change.after ?? change.before)
           break
         case 'nodes':
           this.setNode(change.id, change.after)
@@ -245,7 +248,9 @@ export class NetworkIndex {
       const ofService = service && table.services.get(service.id)
       const parent = service && ofService && { service, row: ofService }
       const row =
-        task && attachment && this.#tryKey(id, () => buildEndpointRow(task, attachment, node, parent))
+        task && attachment && ownsRoute(this.#view, task, attachment)
+          ? this.#tryKey(id, () => buildEndpointRow(task, attachment, node, parent))
+          : undefined
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
@@ -254,6 +259,15 @@ export class NetworkIndex {
     }
     this.#setNetworks(id, now)
     if (hasServed && task !== undefined && needsDrain(task)) this.#effect.draining.push(task)
+  }
+
+  /** Updates the tasks that share a fixed address with this one, because only one of them has a row. */
+  #rereadHolders(task: Task | undefined): void {
+    if (task === undefined) return
+    for (const { address } of listFixedAddresses(task.serviceAnnotations.labels)) {
+      const holders = task.networks.flatMap(({ networkId }) => listHolders(this.#view, networkId, address))
+      for (const holder of holders) this.setTask(holder.id, holder)
+    }
   }
 
   setNode(id: string, node: Node | undefined): void {

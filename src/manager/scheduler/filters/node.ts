@@ -10,6 +10,7 @@ import type { Constraint } from '../../../model/placement/parse-constraint.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { quoteCommand } from '../../../model/text/shell.js'
 import { allowSimulatedCommand, isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
+import { isInLan } from '../lans.js'
 import type { NodeInfo } from '../node-info.js'
 import type { RequiredPlugin, Requirements } from '../requirements.js'
 import type { Filter } from './filter.js'
@@ -175,6 +176,22 @@ function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements)
   if (cutOffNodes.includes(state.node.id)) return "is cut off from other nodes: 'skep doctor --all' says why"
   const needsKey = overlay === 'encrypted' && dataPath.publicKey === undefined
   return needsKey ? `cannot use encrypted networks: ${wireGuardRemedy}` : undefined
+}
+
+export const lan: Filter = {
+  name: 'macvlan',
+  dependsOn: 'node',
+  appliesTo: ({ lans }) => lans.length > 0,
+  passes: ({ node }, { lans }) => lans.every((required) => isInLan(node, required)),
+  key: ({ lans }) => lans,
+  summary: (nodes) => `${nodes} not in the subnet of the fixed address`,
+  explain: ({ node }, { lans }) =>
+    lans
+      .filter((required) => !isInLan(node, required))
+      .map(
+        ({ networkName, address }) =>
+          `has no address in the subnet of ${address}: if it has network ${networkName} anyway, choose it with a constraint`,
+      ),
 }
 
 export const constraints: Filter = {

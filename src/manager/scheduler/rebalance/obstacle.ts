@@ -1,6 +1,7 @@
 import { mayComplete } from '../../../model/stacks/compose-service.js'
 import { listSpecMounts, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
+import { hasFixedAddress } from '../../../model/networks/fixed-addresses.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { getPlacement } from '../../policy/placement.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -42,6 +43,7 @@ export function findRebalanceObstacle(
   if (strategy === 'random') return never('is placed at random on purpose')
   const volume = describeLocalData(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
+  if (hasFixedAddress(service.spec.Labels)) return never('has a fixed address, so a move would interrupt it')
   if (isMidUpdate(service)) return notNow(`is not up to date (${service.updateStatus?.state})`)
   const live = tasks.filter(isLive)
   if (live.some(runsOnlyOnce)) return never('has the restart condition none')

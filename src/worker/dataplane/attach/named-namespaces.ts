@@ -75,6 +75,14 @@ export class NamedNamespaces {
     })
   }
 
+  /** Creates a task's namespace without interfaces, unless it already exists. `build` later replaces it. */
+  createEmpty(taskId: string): Promise<void> {
+    return this.#changes.run(async () => {
+      if (this.taskIds().includes(taskId)) return
+      await this.#kernel.run('ip', ['netns', 'add', getTaskNamespaceName(taskId)])
+    })
+  }
+
   /** Removes a task's namespace. Also tears down any of its networks that no other container on this node uses. */
   remove(taskId: string): Promise<void> {
     return this.#changes.run(() => this.#remove(taskId))

@@ -13,6 +13,8 @@ export interface Attacher {
   join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void>
   /** Completes the setup of a container's interfaces after each start. Does nothing if the container has ended. */
   afterStart?(task: AssignedTask): Promise<void>
+  /** Frees the addresses that an ended task must not keep until `release`, if the engine does not. */
+  afterEnd?(task: AssignedTask): Promise<void>
   /** Releases the task's network resources after its container has stopped for the last time. */
   release(task: AssignedTask, signal: AbortSignal): Promise<void>
   /** Removes the network resources that no container or task needs. */

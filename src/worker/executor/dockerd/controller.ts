@@ -645,6 +645,7 @@ export class DockerController implements Controller {
 
   async removeFiles(): Promise<void> {
     await this.proxy?.close()
+    await this.#host.networks.afterEnd?.(this.#task)
     await this.#host.files.remove(this.#task.id)
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }

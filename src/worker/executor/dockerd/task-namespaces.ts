@@ -1,3 +1,4 @@
+import { hasFixedAddress } from '../../../model/networks/fixed-addresses.js'
 import { formatIpSubnet, withoutPrefix } from '../../../model/networks/ip.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
 import { resolverAddress } from '../../dataplane/addresses.js'
@@ -54,6 +55,11 @@ export class TaskNamespaces implements Attacher {
   }
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
+    const isFixed = hasFixedAddress(task.serviceAnnotations.labels)
+    if (isFixed && task.networks.some(isNodeLocal))
+      throw new TaskError(
+        'on Podman, a task with a fixed address can join only overlay networks: run the service on a node with Docker',
+      )
     if (!needsNamespace(task)) return {}
     if (await this.#isRootlessEngine(signal)) return this.#onNode.plan(task, signal)
     const [local] = task.networks.filter(isNodeLocal)
@@ -64,7 +70,10 @@ export class TaskNamespaces implements Attacher {
     // A service's task binds its host ports only in `join`, because the task that it replaces may hold them until then.
     // `join` is not called for a standalone container, so bind its ports now.
     const ports = task.serviceId === undefined ? listHostPorts(task).map(desiredPort) : []
-    await this.#build(task, ports, signal)
+    this.#planned.add(task.id)
+    // The task that it replaces may still have its fixed address, so that waits for `join` too.
+    if (isFixed) await abortable(signal, this.#namespaces.createEmpty(task.id))
+    else await this.#build(task, ports, signal)
     // Choose the address for the container's own names in `/etc/hosts`. The task's address in the ingress network would
     // not work, because no interface has it.
     const [address] = (
@@ -104,6 +113,11 @@ export class TaskNamespaces implements Attacher {
     const hasName = listOverlayNetworks(task).some(({ network }) => network.id !== proxyNetwork.id)
     const target = hasName ? taskName(task) : endpoint.addresses[0]
     await this.#dataPath.attach({ ...endpoint, links: [`${target}:${Id.slice(0, 12)}`] })
+  }
+
+  /** Frees a fixed address at once, because the next task has the same one. */
+  async afterEnd({ id, serviceAnnotations }: AssignedTask): Promise<void> {
+    if (hasFixedAddress(serviceAnnotations.labels)) await this.#namespaces.remove(id)
   }
 
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {

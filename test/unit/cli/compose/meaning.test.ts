@@ -192,7 +192,8 @@ test('legacy limit keys and platform take effect', () => {
 const b = '  b: { image: busybox, ports: ["127.0.0.2:80:80"] }\n'
 const refusals: readonly (readonly [keys: string, rest: string, message: RegExp])[] = [
   ['network_mode: "service:b"', b, /:2: services.a.network_mode: .* put both services into one network/],
-  ['networks: { default: { ipv4_address: 10.0.0.5 } }', '', /:2: .*ipv4_address: .* use the service's name/],
+  ['networks: { default: { ipv6_address: "fd00::5" } }', '', /:2: .*ipv6_address: .* the service's name/],
+  ['networks: { default: { ipv4_address: 10.0.0.256 } }', '', /:2: .*ipv4_address: .* not an IPv4 address/],
   ['ports: ["127.0.0.1:80:80"]', b, /:3: services.b.ports: service a publishes 80\/tcp too/],
   ['ports: ["127.0.0.1:80:80", "127.0.0.2:80:81"]', '', /:2: .* several ports of the container/],
   ['ports: ["80:80", "81:81", "80-81:82"]', '', /:2: .* widen the range/],
@@ -225,6 +226,25 @@ for (const [keys, rest, message] of refusals) {
   test(`${keys || rest} is refused with its line and a remedy`, () =>
     assert.throws(() => stackWith(keys, rest), message))
 }
+
+test('ipv4_address becomes a label with the names that the networks have in the swarm', () => {
+  const { Labels, TaskTemplate } = serviceWith(
+    'networks: { a.b: { ipv4_address: 10.0.0.5 }, lan: { ipv4_address: 10.1.0.5 }, default: {} }',
+    'networks: { a.b: { name: back.end }, lan: { name: home, external: true } }',
+  )
+  assert.equal(Labels?.['skep.ip'], 'back-end=10.0.0.5,home=10.1.0.5')
+  assert.equal(TaskTemplate?.Networks?.[0]?.Target, 'back-end')
+})
+
+test('a service that is only in a macvlan publishes no ports, as in Compose', () => {
+  const listPorts = (more: string) =>
+    serviceWith(
+      `ports: ["53:53"], networks: { lan: { ipv4_address: 10.1.0.5 }, ${more} }`,
+      'networks: { lan: { driver: macvlan } }',
+    ).EndpointSpec?.Ports
+  assert.equal(listPorts(''), undefined)
+  assert.equal(listPorts('default: {}')?.length, 1)
+})
 
 test('keys that are refused only for some values accept other values', () => {
   const keys =

@@ -440,11 +440,14 @@ test('only overlay networks that are not predefined get addresses from the swarm
 test('a container gets all its chosen addresses, one per family, or none of them', () => {
   const spaces = new NetworkSpaces()
   spaces.allocate(withIpam('n', { Subnet: '10.9.0.0/24' }, { Subnet: 'fd00::/64' }), defaults)
-  assert.deepEqual(spaces.nextAddresses('n', ['fd00::9', '10.9.0.9']), ['10.9.0.9/24', 'fd00::9/64'])
-  assert.deepEqual(spaces.nextAddresses('n', ['fd00::10']), ['10.9.0.2/24', 'fd00::10/64'])
+  assert.deepEqual(spaces.nextAddresses('n', { requested: ['fd00::9', '10.9.0.9'] }), [
+    '10.9.0.9/24',
+    'fd00::9/64',
+  ])
+  assert.deepEqual(spaces.nextAddresses('n', { requested: ['fd00::10'] }), ['10.9.0.2/24', 'fd00::10/64'])
   assert.throws(
-    () => spaces.nextAddresses('n', ['10.9.0.20', 'fd00::9']),
+    () => spaces.nextAddresses('n', { requested: ['10.9.0.20', 'fd00::9'] }),
     /address fd00::9 is in use, or not in a subnet of network n$/,
   )
-  assert.equal(spaces.nextAddresses('n', ['10.9.0.20'])[0], '10.9.0.20/24')
+  assert.equal(spaces.nextAddresses('n', { requested: ['10.9.0.20'] })[0], '10.9.0.20/24')
 })

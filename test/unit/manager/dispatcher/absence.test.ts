@@ -105,9 +105,10 @@ for (const hasNewLeader of [false, true])
   })
 
 test('a daemon that stops its containers has three heartbeats, although its host is up', async (t) => {
-  const { stop, isDownAfter } = await start(t, true)
+  const { cluster, stop, isDownAfter } = await start(t, true)
   await stop('engine')
   await isDownAfter(15_000)
+  assert.equal(cluster.node()?.status.evidence, 'engine-stopped')
 })
 
 test('a host that shuts down is DOWN at once', async (t) => {
@@ -115,6 +116,7 @@ test('a host that shuts down is DOWN at once', async (t) => {
   await stop('host')
   await cluster.run(10)
   assert.deepEqual([state(), cluster.node()?.status.message], ['down', 'the host has shut down'])
+  assert.equal(cluster.node()?.status.evidence, 'engine-stopped')
 })
 
 test('a node without its engine stays DOWN when its daemon stops', async (t) => {
@@ -123,6 +125,8 @@ test('a node without its engine stays DOWN when its daemon stops', async (t) => 
   await stop('daemon')
   await cluster.run(5000)
   assert.equal(state(), 'down')
+  // Its containers may have outlived the engine.
+  assert.equal(cluster.node()?.status.evidence, undefined)
 })
 
 test('a daemon that returns is READY, and its host is no longer probed', async (t) => {
