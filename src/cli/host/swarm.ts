@@ -2,10 +2,12 @@
 // demoting them.
 import { isIP } from 'node:net'
 import type { DaemonClient } from '../../client/daemon-client.js'
+import { listFeaturesOfLabels } from '../../model/cluster/cluster-version.js'
 import { errorText, hasCode } from '../../model/errors.js'
+import type { ProblemKind } from '../../model/problems/problem-kinds.js'
 import type { NodeSpec } from '../../model/spec/index.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
-import type { NodeResponse } from '../../routes/schema/types.js'
+import type { NodeResponse, SwarmState } from '../../routes/schema/types.js'
 import { call, type Api } from '../../routes/call.js'
 import { env, pause } from '../env.js'
 
@@ -56,7 +58,7 @@ export const isManager = ({ role }: NodeInventory): boolean => role === 'leader'
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeInventory[]
-  /** The problems of `skep status`. */
+  /** The problems of `skep status`, except those of services that need the upgrade of a worker. */
   readonly problems: readonly string[]
 }
 
@@ -86,7 +88,31 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
       destination: Spec.Labels?.[sshLabel] ?? `root@${isIP(ip) === 6 ? `[${ip}]` : ip}`,
     }
   })
-  return { nodes, problems: problems.map(({ text }) => text) }
+  // These problems must not block the upgrade that solves them.
+  const waiting = await listServicesAwaitingUpgrade(manager, versions, signal)
+  const others = problems.filter(
+    ({ kind, services }) => !rolloutProblems.has(kind) || !services.some((name) => waiting.has(name)),
+  )
+  return { nodes, problems: others.map(({ text }) => text) }
+}
+
+/** The kinds of problems that a task without a node causes. */
+const rolloutProblems: ReadonlySet<string> = new Set<ProblemKind>(['service', 'deploying', 'deployment'])
+
+/** Returns the names of the services whose tasks some worker is too old for. */
+async function listServicesAwaitingUpgrade(
+  manager: Pick<DaemonClient, 'json'>,
+  { clusterVersion, builds }: SwarmState['versions'],
+  signal: AbortSignal,
+): Promise<ReadonlySet<string | undefined>> {
+  const oldest = Math.min(...builds.map((build) => build.clusterVersion))
+  if (oldest >= clusterVersion) return new Set()
+  const waiting = (await call(manager, 'GET /services', { signal })).filter(({ Spec }) =>
+    listFeaturesOfLabels(Spec.Labels ?? {}).some(
+      ({ since, needsWorker }) => needsWorker === true && since > oldest,
+    ),
+  )
+  return new Set(waiting.map(({ Spec }) => Spec.Name))
 }
 
 function getRole({ Spec, Description, ManagerStatus }: NodeResponse): NodeInventory['role'] {

@@ -580,3 +580,27 @@ describe('a hostile host', () => {
     await assert.rejects(one.attempt(fails), { message: 'h1: bad\n  ! …' })
   })
 })
+
+test('a service that waits for the upgrade of a worker does not block that upgrade', async () => {
+  const problems = [
+    { kind: 'service', text: 'new waits', services: ['new'] },
+    { kind: 'deploying', text: 'its stack waits', services: ['new', 'plain'] },
+    { kind: 'port-taken', text: 'new lacks its port', services: ['new'] },
+    { kind: 'service', text: 'plain crashes', services: ['plain'] },
+  ]
+  const services = [
+    { Spec: { Name: 'new', Labels: { 'skep.runtime': 'crun' } } },
+    { Spec: { Name: 'plain' } },
+  ]
+  const listProblems = async (ofWorker: number) => {
+    const versions = { clusterVersion: 2, builds: [{ clusterVersion: ofWorker }, { clusterVersion: 2 }] }
+    const replies: Readonly<Record<string, unknown>> = {
+      '/nodes': [],
+      '/services': replyTo('GET /services', services),
+      '/skep/v1/status': replyTo('GET /skep/v1/status', { versions, problems }),
+    }
+    return (await examineSwarm({ json: (_, path) => Promise.resolve(replies[path]) })).problems
+  }
+  assert.deepEqual(await listProblems(1), ['new lacks its port', 'plain crashes'])
+  assert.equal((await listProblems(2)).length, problems.length)
+})
