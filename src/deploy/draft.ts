@@ -9,7 +9,7 @@ import { call } from '../routes/call.js'
 import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { Stack } from '../compose/stack/stack.js'
-import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
+import { sharesNetwork, toComposeService, withStartFirst } from '../compose/stack/update-order.js'
 import type { ServiceNote } from '../compose/service-note.js'
 import type { DeployContext } from './context.js'
 import type { BuiltImage } from './manager-images.js'
@@ -84,7 +84,10 @@ export function buildStack(
   { services, secrets, configs, dataNodes }: StackDraft,
   { written, current, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
-  const ordered = services.map((spec) => withStartFirst(spec, written.dependencies))
+  const all = [...written.services, ...current]
+  const ordered = services.map((spec) =>
+    sharesNetwork(spec, all) ? spec : withStartFirst(spec, written.dependencies),
+  )
   const hasName = (specs: readonly ServiceSpec[], name: string) => specs.some(({ Name }) => Name === name)
   const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
     toServiceName(model.name, key),

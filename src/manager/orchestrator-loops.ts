@@ -1,6 +1,7 @@
 import { createLocalDataLoop } from './data/record-loop.js'
 import { createDependencyLoop } from './orchestrator/dependencies/dependency-loop.js'
 import { createConstraintEnforcer } from './orchestrator/enforcer/constraint-enforcer.js'
+import { createSidecarEnforcer } from './orchestrator/enforcer/sidecar-enforcer.js'
 import { createVolumeEnforcer } from './orchestrator/enforcer/volume-enforcer.js'
 import { createJobLoop } from './orchestrator/jobs/job-loop.js'
 import { createTaskReaper } from './orchestrator/reaper/task-reaper.js'
@@ -17,6 +18,7 @@ export const orchestratorLoops = [
   createDependencyLoop,
   createConstraintEnforcer,
   createVolumeEnforcer,
+  createSidecarEnforcer,
   createLocalDataLoop,
   createTaskReaper,
 ]

@@ -4,6 +4,7 @@ import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { listAnonymousTargets } from '../manager/data/anonymous.js'
 import { findDeclaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
+import { findSharedNetworkId } from '../manager/policy/sidecars.js'
 import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { fullVisibility } from '../model/access/visibility.js'
@@ -148,18 +149,31 @@ export class DrainPlanner {
     }
   }
 
-  /** Returns the other nodes that take tasks: first those without a copy of the volume, then those with few tasks. */
+  /**
+   * Returns the other nodes that take tasks. First comes the node that gets the data of a task in the same network
+   * namespace, then those without a copy of the volume, and then those with few tasks.
+   */
   #listCandidates(copy: LocalVolume): readonly Node[] {
     const view = this.#view
     const takesTasks = (node: Node) => node.id !== this.#node.id && !node.witness && acceptsTasks(node)
+    const users = listTasksUsing(view, copy, this.#node.id)
+    const networks = new Set(users.map((task) => findSharedNetworkId(view, task)))
+    networks.delete(undefined)
     const ranked = []
     for (const node of view.nodes.list().filter(takesTasks)) {
       const assumed = this.#assumed.filter(({ nodeId }) => nodeId === node.id)
       const tasks = [...view.tasks.by('node', node.id), ...assumed].filter(isActiveTask).length
       const copies = findCopy(view, copy, node.id) === undefined ? 0 : 1
-      ranked.push({ node, copies, tasks, hostname: getHostname(node) })
+      const partners = assumed.filter((task) => networks.has(findSharedNetworkId(view, task))).length
+      ranked.push({ node, partners, copies, tasks, hostname: getHostname(node) })
     }
-    ranked.sort((a, b) => a.copies - b.copies || a.tasks - b.tasks || a.hostname.localeCompare(b.hostname))
+    ranked.sort(
+      (a, b) =>
+        b.partners - a.partners ||
+        a.copies - b.copies ||
+        a.tasks - b.tasks ||
+        a.hostname.localeCompare(b.hostname),
+    )
     return ranked.map(({ node }) => node)
   }
 
@@ -227,7 +241,9 @@ export class DrainPlanner {
       reason,
       hostnames,
     })
-    const [target] = moves.find(({ users }) => users.includes(replicaName(task)))?.targets ?? []
+    const findTarget = (user: Task) =>
+      moves.find(({ users }) => users.includes(replicaName(user)))?.targets[0]
+    const target = findTarget(task)
     if (target !== undefined) return forecast('move with its data', '', [target.hostname])
     const reported = this.#listFilesLeftBehind(task)
     const isReplicatedJob = this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob !== undefined
@@ -235,6 +251,9 @@ export class DrainPlanner {
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))
       return forecast('stop', 'its restart condition is none, so it does not start again')
+    const owner = this.#view.tasks.get(task.assignment?.networkOwnerId)
+    if (owner !== undefined && isTiedToNode(this.#view, owner) && !findTarget(owner))
+      return forecast('wait', `its network owner, ${replicaName(owner)}, can run only on this node`)
     const successors = this.#listSuccessorHosts(task)
     if (successors.length > 0 && reported.length === 0) return forecast('move', '', successors)
     const isMovable = runsAsDesired(task) && !isTiedToNode(this.#view, task)

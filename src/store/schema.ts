@@ -26,6 +26,7 @@ import { getStackName } from '../model/stacks/stack.js'
 import { isLive, isServing, isStopping } from '../model/tasks/task-predicates.js'
 import { referencesOf, slotKey } from './index-keys.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
+import { getNetworkOwnerName } from '../model/services/sidecars.js'
 
 const lowerCase = (value: string | undefined) => value?.toLowerCase()
 const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
@@ -112,6 +113,8 @@ const indexes = {
       ({ dependsOn }: Service) => dependsOn,
       (dependencies) => dependencies?.map(({ dependsOn, condition }) => `${dependsOn} ${condition}`),
     ),
+    /** Finds the sidecars of a service, by its name in lower case. */
+    networkOwner: byReleases(({ Labels }) => [getNetworkOwnerName(Labels)?.toLowerCase() ?? []].flat()),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
     /** Finds the services that have a fixed address in any network, such as `172.20.0.53`. */
@@ -148,6 +151,8 @@ const indexes = {
       (networks) => networks.map(({ networkId }) => networkId),
     ),
     fixedAddress: indexBy(({ serviceAnnotations }: Task) => serviceAnnotations.labels, fixedAddresses),
+    /** Finds the sidecars that run in the network namespace of a task, by its ID. */
+    networkOwner: byValue(({ assignment }: Task) => assignment?.networkOwnerId),
     /** Finds the tasks that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,

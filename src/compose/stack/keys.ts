@@ -120,8 +120,8 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   'networks.*.ipam.options': ignored,
 
   [`${service}network_mode`]: refused(
-    'tasks of a swarm cannot share a network with one container; put both services into one network, or both programs into one image',
-    containerReference,
+    'a swarm cannot find one container; make it a service of this project, and use `service:NAME`',
+    /^container:/,
   ),
   ...keys(
     refused(

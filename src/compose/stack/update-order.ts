@@ -5,6 +5,7 @@ import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import type { ComposeService } from '../../model/objects.js'
 import { listWritableMounts } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
+import { getNetworkOwnerName, isSidecar } from '../../model/services/sidecars.js'
 import { isSite } from '../../model/services/sites.js'
 import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import { isAwaited } from './dependencies.js'
@@ -23,6 +24,11 @@ export function withStartFirst(spec: ServiceSpec, dependencies: readonly Depende
   // Without a config, the swarm replaces one task at a time. With a config that lacks `Parallelism`, it replaces all.
   const startFirst = (config?: UpdateConfig) => ({ Parallelism: 1, Order: 'start-first', ...config })
   return { ...spec, UpdateConfig: startFirst(update), RollbackConfig: startFirst(rollback) }
+}
+
+/** Whether the service is a sidecar, or the network owner of one of `services`. Neither can have two tasks at once. */
+export function sharesNetwork(spec: ServiceSpec, services: readonly ServiceSpec[]): boolean {
+  return isSidecar(spec.Labels) || services.some(({ Labels }) => getNetworkOwnerName(Labels) === spec.Name)
 }
 
 /** Whether an old and a new task of the service can safely run at the same time. */

@@ -9,6 +9,7 @@ import type { WhyUnreachable } from '../policy/reachable-manager.js'
 import type { Control } from './interface.js'
 import { findService } from './lookup.js'
 import { checkFixedAddresses } from './fixed-addresses.js'
+import { checkSharedNetwork } from './sidecars.js'
 
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
@@ -41,9 +42,10 @@ export interface ControlPart extends KeyPart {
   secretUsers?(view: View, secretName: string): readonly Service[]
 }
 
-/** Checks a service's fixed addresses, and lets each feature check it. See `ControlPart.admitService`. */
+/** Checks a written service against other services, and lets each feature do so. See `ControlPart.admitService`. */
 export function admitService(parts: readonly ControlPart[], tx: Tx, id: string, before?: ServiceSpec): void {
   checkFixedAddresses(tx, findService(tx, id), before)
+  checkSharedNetwork(tx, findService(tx, id), before)
   for (const part of parts) part.admitService?.(tx, findService(tx, id), before)
 }
 

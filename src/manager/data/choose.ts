@@ -60,6 +60,7 @@ import {
 } from './locations.js'
 import { listLeftLeases } from './leases.js'
 import { mayRespond } from './search.js'
+import { findLastSidecarNode } from './sidecar-nodes.js'
 
 /** Where a task must go because of its local data. */
 export type Choice =
@@ -194,14 +195,14 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
 }
 
 /**
- * Chooses the node with the task's anonymous volumes, if it can run the task. Many images declare a `VOLUME` that holds
- * nothing of value, so the task never waits for a node that cannot.
+ * Chooses the node with the anonymous volumes of the task or of its sidecars, if it can run the task. Many images
+ * declare a `VOLUME` that holds nothing of value, so the task never waits for a node that cannot.
  */
 function chooseAnonymousDataNode(
   task: Task,
   { view, explainUnfit, fitsWithout }: ChoiceContext,
 ): Choice | undefined {
-  const node = view.nodes.get(findInheritedVolumes(view, task)?.nodeId)
+  const node = view.nodes.get(findInheritedVolumes(view, task)?.nodeId ?? findLastSidecarNode(view, task))
   if (node === undefined || node.status.state === 'down') return undefined
   if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
   if (node.status.state !== 'ready') return { kind: 'wait' }

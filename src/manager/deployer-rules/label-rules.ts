@@ -4,10 +4,12 @@
 
 import { isNamedAfter } from '../../model/access/access.js'
 import { backupLabel } from '../../model/backups/backups.js'
+import { networkOwner } from '../../model/labels/container-options.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
 import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
+import { networkModeLabel } from '../../model/services/sidecars.js'
 import { serviceKeyLabel, translatedLabels } from '../../model/stacks/container-names.js'
 import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
 import { readSecretCertificate } from '../policy/certificate-secret.js'
@@ -83,6 +85,10 @@ const reachesHost = never('gives the container a part of the host')
 /** Backup labels need a grant, because backups fill the swarm's shared bucket, and delay those of other stacks. */
 const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
 
+/** Allows a sidecar of one of the stack's services, with a grant. `control/sidecars.ts` checks that service. */
+const ownNetworkOwner: Rule<string> = (text, scope) =>
+  ownName(networkOwner.parse(text) ?? text, scope) ?? byGrant('label')(networkModeLabel, scope)
+
 /**
  * Limits the rate of a simulated container's log, because skepd itself generates those lines. The label has the form
  * `TEXT@1s`.
@@ -135,6 +141,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.ipc': only('none', 'private'),
   'skep.lb': free,
   'skep.lb.idle': free,
+  'skep.network-mode': ownNetworkOwner,
   // `changes.ts` checks that the deployer owns that service.
   'skep.one-off': ownName,
   'skep.pid': reachesHost,

@@ -27,8 +27,11 @@ import { getRestartRules, statusTimeMs } from './spec.js'
  */
 export function shouldRestart(task: Task): boolean {
   const rules = getRestartRules(task.spec.RestartPolicy)
-  if (rules.condition === 'none') return false
   const isJobTask = task.jobIteration !== undefined
+  // A sidecar is replaced with its network owner, even if its node has stopped it before the enforcer did.
+  if (task.assignment?.networkOwnerId !== undefined && task.status.failure === 'lost' && !isJobTask)
+    return true
+  if (rules.condition === 'none') return false
   if (hasCompleted(task) && (isJobTask || mayComplete(task))) return false
   // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts

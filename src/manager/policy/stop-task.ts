@@ -28,11 +28,11 @@ export function orphanTask(tx: Tx, taskId: string, message: string): void {
 }
 
 /**
- * Stops a task so that Skep can work on its volume. The task is replaced even if its restart condition is `none`,
- * unless it is a one-off command.
+ * Stops a task that is not at fault, for example so that Skep can work on its volume. The task is replaced even if its
+ * restart condition is `none`, unless it is a one-off command.
  */
-export function interruptTask(tx: Tx, task: Task, reason: string): void {
-  stopTask(tx, task.id, 'volume enforcer', reason)
+export function interruptTask(tx: Tx, task: Task, reason: string, enforcer = 'volume enforcer'): void {
+  stopTask(tx, task.id, enforcer, reason)
   if (runsOnlyOnce(task) && !(oneOffLabel in task.serviceAnnotations.labels) && tx.tasks.get(task.id))
     tx.update('tasks', task.id, { requested: { retry: true } })
 }

@@ -5,8 +5,9 @@ import { awaitsScheduling, isAssigned } from '../../model/tasks/task-predicates.
 import { TaskState } from '../../model/tasks/task-state.js'
 
 /**
- * Tracks the tasks that keep data on their node, in a named local volume or a writable bind mount. Each may need a
- * different node, so the scheduler queues them individually instead of grouping them by service.
+ * Tracks the tasks that keep data on their node, in a named local volume or a writable bind mount, and those
+ * that share a network. Each may need a different node, so the scheduler queues them individually instead of grouping
+ * them by service.
  */
 export class DataTasks {
   readonly #waiting = new Map<string, Task>()

@@ -1,6 +1,7 @@
 // The scheduler's decisions. Most pending tasks are placed in groups with the same service and spec. Tasks with local
-// data, and tasks whose node is already chosen, are placed one by one. A replacement that fits only once the old task
-// has stopped is assigned "provisionally" (`insteadOf`), and is "released" to start when the old task has ended.
+// data or a shared network, and tasks whose node is already chosen, are placed one by one. A replacement that fits only
+// once the old task has stopped is assigned "provisionally" (`insteadOf`), and is "released" to start when the old task
+// has ended.
 import { isDeepStrictEqual } from 'node:util'
 import { getTaskVisibility } from '../../model/access/visibility.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
@@ -16,6 +17,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
+import { mayOwnNetwork } from '../policy/sidecars.js'
 import { findTaskSharingResources, listOtherSlotTasks } from '../policy/successors.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { noSuitableNode, unsuitableNode, describeTask, evaluateNode } from './verdict.js'
@@ -32,6 +34,7 @@ import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
 import { getRequirements, type Requirements } from './requirements.js'
+import { findOwnerWait, findSharedNetwork, mayShareNetwork } from './shared-network.js'
 import { listHarderDemands, hasChoice, takesResources, type Demand } from './demands.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { listClusterMounts } from './volume-set.js'
@@ -167,15 +170,17 @@ export class Planner {
     const others = task.status.state === TaskState.Assigned ? listOtherSlotTasks(this.#facts.view, task) : []
     if (others.some((mate) => awaitsScheduling(mate) && this.#replacements.note(mate))) this.nodes.improve()
     const isPending = task.status.state === TaskState.Pending
-    const hasData = this.#hasData(task)
-    if (hasData) this.#dataTasks.set(task)
+    const isAlone = this.#isPlacedAlone(task)
+    if (isAlone) this.#dataTasks.set(task)
     else this.#dataTasks.delete(task.id)
+    // A sidecar may be waiting for this task to run.
+    if (mayOwnNetwork(this.#facts.view, task)) this.#dataTasks.retry()
     // If the task replaces another one, discard the cached plan, which still counts the replaced task when spreading.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
     if (awaitsScheduling(task) && takesResources(task)) this.#needResources.set(task)
     else this.#needResources.delete(task.id)
-    const isQueued = awaitsScheduling(task) && !hasData
+    const isQueued = awaitsScheduling(task) && !isAlone
     if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
     if (isQueued && task.nodeId !== undefined) this.#setPreassigned(task)
@@ -186,11 +191,20 @@ export class Planner {
     else this.#provisional.delete(task.id)
   }
 
-  #hasData(task: Task): boolean {
+  /** Whether the task belongs in `DataTasks`, because its data or its network decides its node. */
+  #isPlacedAlone(task: Task): boolean {
+    const { view } = this.#facts
+    if (hasLocalMounts(task)) return true
     return (
-      hasLocalMounts(task) ||
-      (awaitsScheduling(task) && findInheritedVolumes(this.#facts.view, task) !== undefined)
+      awaitsScheduling(task) &&
+      (findInheritedVolumes(view, task) !== undefined || mayShareNetwork(view, task))
     )
+  }
+
+  /** Returns the requirements of a task that is not placed in a group. */
+  #getOwnRequirements(task: Task): Requirements {
+    const sharedNetwork = findSharedNetwork(this.#facts.view, task)
+    return { ...getRequirements(task, this.#facts), ...(sharedNetwork && { sharedNetwork }) }
   }
 
   /** Holds a task back from scheduling, and reports `reason` as its error. */
@@ -238,7 +252,7 @@ export class Planner {
    * queue instead, for example because it has volumes or because identical tasks are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
-    if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#hasData(task))
+    if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#isPlacedAlone(task))
       return undefined
     // A task with reservations or host ports goes through the queue, because it should leave capacity for tasks that
     // are harder to place, and these may not have been created yet.
@@ -400,9 +414,14 @@ export class Planner {
   }
 
   #decideByData(task: Task, nowMs: number): Decision | undefined {
-    const requirements = getRequirements(task, this.#facts)
-    for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const { view } = this.#facts
+    const ownerWait = findOwnerWait(view, task)
+    if (ownerWait?.reason !== undefined) return { kind: 'explain', taskId: task.id, reason: ownerWait.reason }
+    if (ownerWait !== undefined) return undefined
+
+    const requirements = this.#getOwnRequirements(task)
+    for (const { services } of requirements.affinity) this.nodes.watchServices(services)
+    const allowed = requirements.sharedNetwork?.nodeIds
     const visibility = getTaskVisibility(task)
     const choice = chooseByData(task, {
       view,
@@ -414,7 +433,8 @@ export class Planner {
           ({ text }) => text,
         )
       },
-      fitsWithout: (nodeId, others) => fitsWithout(this.#facts, task, nodeId, others),
+      fitsWithout: (nodeId, others) =>
+        allowed?.includes(nodeId) !== false && fitsWithout(this.#facts, task, nodeId, others),
     })
     if (choice.kind === 'wait') {
       const dataWait = choice.reason
@@ -435,13 +455,15 @@ export class Planner {
     const preferences: Requirements[] = []
     if (choice.avoided.size > 0) preferences.push({ ...forGroup, avoidedNodes: choice.avoided })
     if (choice.constraints.length > 0) preferences.push(forGroup)
-    if (lastNodeId !== undefined) preferences.push(near)
+    if (lastNodeId !== undefined || allowed !== undefined) preferences.push(near)
     for (const preferred of preferences) {
       const [placement] = this.#placeAll([task], preferred, nowMs, () =>
         this.#newPlan(task, preferred, nowMs),
       )
       if (placement !== undefined) return toAssignment(placement)
     }
+    if (allowed !== undefined)
+      return this.#confirm({ task, triedAt: undefined, reason: undefined }, allowed[0])
     return this.#placeOne(task, nowMs)
   }
 
@@ -463,7 +485,7 @@ export class Planner {
   #confirm(entry: Preassigned, nodeId = entry.task.nodeId): Decision | undefined {
     if (nodeId === undefined) return undefined
     const { task } = entry
-    const requirements = getRequirements(task, this.#facts)
+    const requirements = this.#getOwnRequirements(task)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const state = this.nodes.get(nodeId)
     if (state === undefined || findFailingFilter(state, requirements) !== undefined) {

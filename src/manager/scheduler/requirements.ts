@@ -27,6 +27,7 @@ import type { ClusterFacts } from './cluster-facts.js'
 import { findDataLocations, listRequiredCopies } from '../data/locations.js'
 import { listRequiredLans, type Lan } from './lans.js'
 import { listClusterMounts, type ClusterMount, type VolumeSet } from './volume-set.js'
+import type { SharedNetwork } from './shared-network.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
 export interface RequiredPlugin {
@@ -94,6 +95,8 @@ export interface Requirements {
   readonly preferredAntiAffinity: readonly AffinityTarget[]
   /** The IDs of the nodes that have unrelated or outdated files under the name of one of the task's volumes. */
   readonly avoidedNodes?: ReadonlySet<string>
+  /** Only the planner sets this. A forecast of a drain or a move must assume that the other tasks come along. */
+  readonly sharedNetwork?: SharedNetwork
   /**
    * The IDs of the nodes that already have the task's image, or its scratch files (such as a cache). These nodes win a
    * tie between nodes that spread the service equally well.

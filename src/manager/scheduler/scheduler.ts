@@ -10,10 +10,12 @@ import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Node, Task, TaskAssignment, TaskVolume, Volume } from '../../model/objects.js'
 import { getDependencyWait } from '../../model/services/releases.js'
+import { isSidecar } from '../../model/services/sidecars.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import { findPublishStatus, setPublishStatus } from '../policy/cluster-volumes.js'
+import { findOwnerTask } from '../policy/sidecars.js'
 import { planInheritance } from '../data/anonymous.js'
 import { findLock } from '../data/copies.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
@@ -244,7 +246,13 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
   if (findLock(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
-  const assigned = assignedFields(tx, { ...planInheritance(tx, task, nodeId), ...decision })
+  const owner = findOwnerTask(tx, task)
+  if (isSidecar(task.serviceAnnotations.labels) && owner?.nodeId !== nodeId) return
+  const assigned = assignedFields(tx, {
+    ...planInheritance(tx, task, nodeId),
+    ...(owner && { networkOwnerId: owner.id }),
+    ...decision,
+  })
   tx.update('tasks', task.id, { nodeId, ...assigned, ...buildExpectedDataFields(tx, task, nodeId) })
   for (const { id } of volumes) publish(tx, id, node)
   const candidate = tx.tasks.get(decision.aheadOf)
@@ -278,8 +286,11 @@ function buildExpectedDataFields(tx: Tx, task: Task, nodeId: string): Pick<Task,
 }
 
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */
-function assignedFields({ nowMs }: Tx, fields: Assignment & Pick<TaskAssignment, 'inherited'>) {
-  const { generics, volumes, preassigned, insteadOf, inherited } = fields
+function assignedFields(
+  { nowMs }: Tx,
+  fields: Assignment & Pick<TaskAssignment, 'inherited' | 'networkOwnerId'>,
+) {
+  const { generics, volumes, preassigned, insteadOf, inherited, networkOwnerId } = fields
   const message = preassigned
     ? 'scheduler confirmed task can run on preassigned node'
     : 'scheduler assigned task to node'
@@ -288,6 +299,7 @@ function assignedFields({ nowMs }: Tx, fields: Assignment & Pick<TaskAssignment,
     ...(volumes.length > 0 && { volumes }),
     insteadOf,
     inherited,
+    networkOwnerId,
   })
   return {
     status: { state: TaskState.Assigned, timestampMs: nowMs, message },

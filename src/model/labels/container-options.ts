@@ -162,3 +162,9 @@ function list(
     return read([...items].map(([, quoted, plain = '']) => (quoted ?? plain).trim()))
   }
 }
+
+/** Parses `service:NAME` into the name. */
+export const networkOwner: LabelParser<string> = {
+  expected: 'service:NAME',
+  parse: (text) => /^service:([\w-]+)$/.exec(text)?.[1],
+}

@@ -204,6 +204,12 @@ export const labelTable = {
     value: duration('1s', '168h'),
     doc: '[How long an idle connection lasts](networks.md#change-how-connections-are-spread)',
   },
+  'skep.network-mode': {
+    ...replacingTasks,
+    since: 2,
+    value: option.networkOwner,
+    doc: '[Runs the service in the network namespace of another](networks.md#share-the-network-of-another-service)',
+  },
   'skep.publish-addr': {
     ...forWorkers,
     value: publishAddrs,

@@ -113,6 +113,8 @@ export interface TaskAssignment {
    * not start it. The scheduler removes the field when the other task has ended.
    */
   readonly insteadOf?: string
+  /** For a sidecar: the ID of the task in whose network namespace it runs. It ends with that task. */
+  readonly networkOwnerId?: string
 }
 
 /** An anonymous volume that its node must not delete with the task's container. */

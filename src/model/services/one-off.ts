@@ -41,6 +41,7 @@ const inheritedLabels = new Set([
     'confined',
     'data',
     'image',
+    'network-mode',
     'pinned',
     'scratch',
     'volume-copies',

@@ -3,7 +3,7 @@
  * - `image`: the node could not get the image.
  * - `start`: the engine could not start the container's process.
  * - `memory`: the kernel killed the container for lack of memory.
- * - `lost`: the container was lost in a reboot, or removed.
+ * - `lost`: the container was lost in a reboot, was removed, or has lost its network owner.
  * - `unhealthy`: the health check failed. The task may not have ended, because `skep deploy` lets it finish its start.
  */
 export const taskFailures = ['image', 'start', 'memory', 'lost', 'unhealthy'] as const

@@ -19,6 +19,7 @@ import {
   isServing,
   getPortFault,
 } from '../../model/tasks/task-predicates.js'
+import type { TaskFailure } from '../../model/tasks/task-failure.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataChecker } from '../data/checker.js'
@@ -81,7 +82,7 @@ export class TaskManager {
   #controller: Controller | undefined
   #isUpdated = false
   /** Set if the node has stopped the task by itself. */
-  #stopReason: string | undefined
+  #stopError: TaskError | undefined
   /** How often the container was started from outside, as by `docker restart`, and has not been stopped since. */
   #revivals = 0
   /** False until the secrets and configs of the ended task are deleted. */
@@ -231,8 +232,8 @@ export class TaskManager {
   }
 
   /** Stops the task without an order from the managers. It ends as failed, so that they replace it. */
-  stop(reason: string): void {
-    if (isDesired(this.#task)) this.#stopReason = reason
+  stop(reason: string, failure?: TaskFailure): void {
+    if (isDesired(this.#task)) this.#stopError = new TaskError(reason, { failure })
     this.update({ ...this.#task, desiredState: TaskState.Shutdown })
   }
 
@@ -427,8 +428,7 @@ export class TaskManager {
       return
     }
     this.#retries = 0
-    if (step.action === 'shutdown' && this.#stopReason !== undefined)
-      await this.#fail(new TaskError(this.#stopReason))
+    if (step.action === 'shutdown' && this.#stopError !== undefined) await this.#fail(this.#stopError)
     else await this.#reach(step)
   }
 

@@ -16,8 +16,9 @@ import {
 import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import { hasLocalMounts, replicaName } from '../../model/volumes/local-volumes.js'
 import type { TaskReport, TaskStatus } from '../../model/objects.js'
+import { ownerEndedText } from '../../model/services/sidecars.js'
 import { isProxy } from '../../model/services/sites.js'
-import { isLive } from '../../model/tasks/task-predicates.js'
+import { isDead, isDesired, isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataError, DataChecker, type Inspector } from '../data/checker.js'
@@ -210,7 +211,29 @@ export class Worker implements TaskManagerHost {
       ...(proxies &&
         isProxy(task.serviceAnnotations.labels) && { linkProxy: (container) => proxies.link(container) }),
       ...(images && { requestImage: images.request }),
+      sidecars: {
+        exist: () => this.#listSidecars(task.id).length > 0,
+        stop: (signal) => this.#stopSidecars(task.id, signal),
+      },
     })
+  }
+
+  /** Returns the tasks whose containers may run in the network namespace of this one. */
+  #listSidecars(ownerId: string): readonly TaskManager[] {
+    return [...this.#managers.values()].filter(
+      ({ task, status }) =>
+        task.assignment?.networkOwnerId === ownerId && !isDead({ status }) && !status.isStopped,
+    )
+  }
+
+  async #stopSidecars(ownerId: string, signal: AbortSignal): Promise<void> {
+    const owner = this.#managers.get(ownerId)
+    for (const sidecar of this.#listSidecars(ownerId)) {
+      // If the managers have stopped the owner, their order for the sidecar is on its way.
+      if (owner !== undefined && isDesired(owner.task)) sidecar.stop(ownerEndedText, 'lost')
+      else sidecar.update({ ...sidecar.task, desiredState: TaskState.Shutdown })
+    }
+    while (this.#listSidecars(ownerId).length > 0) await sleep(this.#env, stopPollMs, signal)
   }
 
   /**

@@ -11,6 +11,7 @@ import { localDigestOfTask, localImageTag } from '../../model/images/local-image
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
+import { isSidecar } from '../../model/services/sidecars.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
 import {
   expandContainerSpec,
@@ -104,8 +105,8 @@ export function buildContainerConfig(
 /** Returns the container's host name, or an empty string to let the engine choose. */
 function chooseHostname(task: AssignedTask, spec: ContainerSpec): string {
   if (spec.Hostname) return spec.Hostname
-  // In the host's network, the engine gives a container the host's name.
-  if (networkMode(task).NetworkMode === 'host') return ''
+  // In the host's network, the engine gives a container the host's name, and a sidecar gets that of its owner.
+  if (networkMode(task).NetworkMode === 'host' || isSidecar(task.serviceAnnotations.labels)) return ''
   return keptHostname(task) ?? ''
 }
 
@@ -359,6 +360,8 @@ function extraHosts(hosts: readonly string[]): readonly string[] {
 }
 
 function networkMode(task: AssignedTask): HostConfig {
+  // Until the controller puts a sidecar into its owner's network, it has none. The default would be a way around a VPN.
+  if (isSidecar(task.serviceAnnotations.labels)) return { NetworkMode: 'none' }
   const spec = task.networks[0]?.network.spec
   return spec?.Labels?.[predefinedNetworkLabel] === 'true' ? { NetworkMode: spec.Name } : {}
 }

@@ -103,6 +103,12 @@ export interface Dependencies {
    * move or a restore may still put data there.
    */
   readonly isPreflight?: true
+  /** The tasks that run in this task's network namespace. */
+  readonly sidecars?: {
+    exist(): boolean
+    /** Resolves when their containers have stopped. */
+    stop(signal: AbortSignal): Promise<void>
+  }
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
   readonly linkProxy?: (container: ProxyContainer) => ProxyLink
   readonly node: {

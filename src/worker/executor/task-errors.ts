@@ -4,6 +4,7 @@ import { formatBytes } from '../../model/text/units.js'
 import { TaskError } from './interface.js'
 import { printable } from '../../model/text/printable.js'
 import type { TaskFailure } from '../../model/tasks/task-failure.js'
+import { ownerEndedText } from '../../model/services/sidecars.js'
 
 /**
  * These messages match Docker's, because users search for them. Source: moby
@@ -19,6 +20,11 @@ export class DestroyedError extends TaskError {
   constructor() {
     super(destroyedText, { failure: 'lost' })
   }
+}
+
+/** Returns the error of a sidecar whose network owner has ended or restarted. The sidecar is not at fault. */
+export function ownerEndedError(): TaskError {
+  return new TaskError(ownerEndedText, { failure: 'lost' })
 }
 
 const longestCheckOutput = 200

@@ -82,6 +82,7 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     },
     'a foreign network': { task: { Networks: [{ Target: network }] } },
     'the network of the host': { task: { Networks: [{ Target: 'host' }] } },
+    'the network of a foreign service': label('skep.network-mode', `service:${marker}_web`),
     'the default bridge': { task: { Networks: [{ Target: 'bridge' }] } },
     'a capability': { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } },
     'a backup': { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } },

@@ -320,6 +320,13 @@ const dependent: Scene = {
   },
   isDone: (stage, name) => runs(stage, `${name}_app`),
 }
+const withSidecar: Scene = {
+  async begin(stage, name) {
+    await stage.create(`${name}_vpn`)
+    await stage.create(name, { Labels: { 'skep.network-mode': `service:${name}_vpn` } })
+  },
+  isDone: runs,
+}
 const built: Scene = {
   async begin(stage, Image) {
     await stage.cluster.leader?.engine.images.pull(Image, { delayMs: 0 })
@@ -385,6 +392,11 @@ export const sabotages: readonly Sabotage[] = [
     loop: 'volume enforcer',
     at: `${orchestrator}/enforcer/volume-enforcer enforce(volumeId)`,
     scene: clusterVolume,
+  },
+  {
+    loop: 'sidecar enforcer',
+    at: `${orchestrator}/enforcer/sidecar-enforcer enforce(taskId)`,
+    scene: withSidecar,
   },
   { loop: 'task reaper', at: `${orchestrator}/reaper/task-reaper removeTask(id)`, scene: scaledDown },
   { loop: 'first failures', at: `${orchestrator}/first-failure-loop keepLines(serviceId)`, scene: crashing },

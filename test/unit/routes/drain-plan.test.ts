@@ -11,6 +11,7 @@ import { instantStore } from '../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 const reserving = (gib: number) => ({ Resources: { Reservations: { MemoryBytes: gib * 2 ** 30 } } })
+const besideVpn = { 'skep.network-mode': 'service:vpn' }
 const nameOf = (source: string) => ({ type: source.startsWith('/') ? 'bind' : 'volume', source }) as const
 
 /** Nodes a, b and c, with 8 GiB each. The plans are for a. */
@@ -48,7 +49,8 @@ async function setUp() {
         serviceId: name,
         nodeId: 'a',
         slot: rest.Mode?.Global ? 0 : 1,
-        serviceAnnotations: { name, labels: {} },
+        serviceAnnotations: { name, labels: rest.Labels ?? {} },
+        ...(rest.Labels === besideVpn && { assignment: { networkOwnerId: 'vpn' } }),
         spec,
         status: {
           state: TaskState.Running,
@@ -174,4 +176,13 @@ test('the data of a removed service moves too, but only to a node that takes tas
   assert.deepEqual((await plan()).moves, ['data to c'])
   await change('c', { status: { state: 'down', message: '', addr: '' } })
   assert.equal((await plan()).obstacles, 'data: no other node is ready and active')
+})
+
+test('a sidecar waits with its network owner, and the data of both moves to one node', async () => {
+  const { run, plan } = await setUp()
+  await run('vpn', ['config'])
+  await run('web', [], { Labels: besideVpn })
+  assert.equal((await plan(false)).tasks[1], 'web: wait: its network owner, vpn.1, can run only on this node')
+  await run('app', ['downloads'], { Labels: besideVpn })
+  assert.deepEqual((await plan()).moves, ['config to b,c', 'downloads to b,c'])
 })

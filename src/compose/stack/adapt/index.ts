@@ -6,6 +6,7 @@ import type { Adaptation, KeyReport, PortOwners, KeyRefusal } from '../report.js
 import { adaptNames } from './names.js'
 import { adaptFixedAddresses, adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
+import { adaptSidecars } from './sidecars.js'
 import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
 import { adaptVolumesFrom } from './volumes-from.js'
@@ -47,6 +48,7 @@ const checkMountTargets: Adaptation = (model, report) => {
  */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
+  adaptSidecars,
   adaptNetworks,
   adaptNames,
   checkMountTargets,

@@ -10,6 +10,7 @@ import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ServiceSpec, UpdateConfig, WithName } from '../../../model/spec/index.js'
 import { checkSchedule } from '../../../model/services/schedule.js'
 import { validateTaskSpec } from './validate-task.js'
+import { validateSidecar } from '../sidecars.js'
 
 const lastPort = 65535
 /**
@@ -38,6 +39,7 @@ export function validateServiceSpec(spec: ServiceSpec): asserts spec is WithName
   checkLabels('container', task.ContainerSpec?.Labels)
   checkDiscovery(spec)
   validateCron(spec)
+  validateSidecar(spec)
 }
 
 /**

@@ -27,6 +27,7 @@ import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { hasChanged, findOpenDeployment } from '../../policy/deployments.js'
+import { findOwnerService } from '../../policy/sidecars.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { listRelatedServices } from '../dependencies/related.js'
@@ -171,6 +172,7 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
   const deployment = findOpenDeployment(view, stack)
   const dependencies = listRelatedServices(view, [service], 'dependencies')
   const dependents = listRelatedServices(view, [service], 'dependents')
+  const networkOwner = findOwnerService(view, service.spec.Labels)
 
   for (const other of view.services.by('stack', stack)) {
     // Skip the service's dependents, because they may be slow to start only because this service is down.
@@ -181,6 +183,9 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
     for (const task of view.tasks.by('service', other.id)) {
       // A task that has been stuck since an earlier deployment must not excuse the crashes of all later ones.
       if (isUnchanged && createdClusterMs(task) < deployment.attempt.startedAtMs) continue
+      // A network owner may never serve, because only this service opens its ports.
+      if (other === networkOwner && (hasHealthCheck(task) || nowMs - statusTimeMs(task) >= slowPortMs))
+        continue
       if (deployment !== undefined && other.id !== service.id && mayOpenPort(task, nowMs)) return true
       if (!isOnFirstTry(view, task)) continue
       if (!isServing(task) || mustComplete(view, other)) return true

@@ -1,6 +1,6 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
-import { affinity, antiAffinity, hostPorts, maxReplicas, resources, volumes } from './load.js'
+import { affinity, antiAffinity, hostPorts, maxReplicas, resources, sharedNetwork, volumes } from './load.js'
 import {
   constraints,
   avoided,
@@ -35,6 +35,7 @@ export const filters: readonly Filter[] = [
   maxReplicas,
   affinity,
   antiAffinity,
+  sharedNetwork,
   volumes,
   avoided,
 ]

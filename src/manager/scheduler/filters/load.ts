@@ -110,6 +110,16 @@ export function meetsAffinity(
   return ![...services].some((id) => state.neighbours.activeByNode(id).size > 0)
 }
 
+export const sharedNetwork: Filter = {
+  name: 'shared network',
+  dependsOn: 'load',
+  appliesTo: ({ sharedNetwork: shared }) => shared !== undefined,
+  passes: ({ node }, { sharedNetwork: shared }) => shared?.nodeIds.includes(node.id) !== false,
+  key: ({ sharedNetwork: shared }) => shared?.nodeIds,
+  summary: (nodes) => `shared network not available on ${nodes}`,
+  explain: (_state, { sharedNetwork: shared }) => (shared === undefined ? [] : [shared.text]),
+}
+
 export const volumes: Filter = {
   name: 'volumes',
   dependsOn: 'load',

@@ -8,6 +8,7 @@ import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node } from '../../../model/objects.js'
 import type { Constraint } from '../../../model/placement/parse-constraint.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
+import { hasRuntime, listRuntimes } from '../../../model/placement/runtime.js'
 import { quoteCommand } from '../../../model/text/shell.js'
 import { allowSimulatedCommand, isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
 import { isInLan } from '../lans.js'
@@ -136,21 +137,12 @@ export const runtime: Filter = {
   name: 'runtime',
   dependsOn: 'node',
   appliesTo: (requirements) => requirements.runtime !== undefined,
-  passes: ({ node }, { runtime: name }) => {
-    const runtimes = listRuntimes(node)
-    // A simulated engine lists no runtimes, and accepts any. Skep 0.1.0 lists none either, but fails `version`.
-    return runtimes.length === 0 || runtimes.some((other) => other === name)
-  },
+  passes: ({ node }, { runtime: name }) => hasRuntime(node, name),
   key: (requirements) => requirements.runtime,
   summary: (nodes) => `missing runtime on ${nodes}`,
   explain: ({ node }, { runtime: name }) => [
     `has no runtime ${name}, only ${listRuntimes(node).map(sanitize).join(', ')}`,
   ],
-}
-
-function listRuntimes({ description }: Node): readonly string[] {
-  const runtimes = description?.Engine?.Plugins?.filter(({ Type }) => Type === 'Runtime') ?? []
-  return runtimes.map(({ Name = '' }) => Name)
 }
 
 export const networks: Filter = {

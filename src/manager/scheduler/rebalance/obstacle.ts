@@ -5,11 +5,13 @@ import { hasFixedAddress } from '../../../model/networks/fixed-addresses.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { getPlacement } from '../../policy/placement.js'
 import { isJob } from '../../../model/services/service-mode.js'
+import { isSidecar } from '../../../model/services/sidecars.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { hasCompleted, isLive, isRunning, runsOnlyOnce } from '../../../model/tasks/task-predicates.js'
 import { isMidUpdate } from '../../../model/services/update-state.js'
 import { listAnonymousTargets } from '../../data/anonymous.js'
 import { mustComplete } from '../../policy/completion.js'
+import { listSidecars } from '../../policy/sidecars.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
 /** The reason why a service is not rebalanced. */
@@ -44,6 +46,8 @@ export function findRebalanceObstacle(
   const volume = describeLocalData(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   if (hasFixedAddress(service.spec.Labels)) return never('has a fixed address, so a move would interrupt it')
+  if (isSidecar(service.spec.Labels) || listSidecars(facts.view, service).length > 0)
+    return never('shares its network with another service')
   if (isMidUpdate(service)) return notNow(`is not up to date (${service.updateStatus?.state})`)
   const live = tasks.filter(isLive)
   if (live.some(runsOnlyOnce)) return never('has the restart condition none')

@@ -3,6 +3,7 @@ import { mayComplete } from '../../../model/stacks/compose-service.js'
 import type { ContainerInspect, ImageInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
+import { anySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { ownTurn } from '../../../env/turns.js'
@@ -38,6 +39,7 @@ import {
   noSuchImage,
   notHealthyYet,
   outOfMemoryError,
+  ownerEndedError,
   startError,
   unhealthyError,
 } from '../task-errors.js'
@@ -60,6 +62,7 @@ import { hasServerSocket, untilListening } from './listening.js'
 import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
+import { NetworkOwner } from './network-owner.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { proxyConnections, stopAfterRequests } from './open-requests.js'
@@ -101,6 +104,8 @@ export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
+  /** Set if the task is a sidecar. */
+  readonly #networkOwner: NetworkOwner | undefined
   /** Set if the task runs an HTTP proxy. */
   readonly proxy: ProxyLink | undefined
   #proxyVersion: string | undefined
@@ -126,6 +131,8 @@ export class DockerController implements Controller {
     this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
     this.#task = task
     this.#dependencies = dependencies
+    const ownerId = task.assignment?.networkOwnerId
+    this.#networkOwner = ownerId === undefined ? undefined : new NetworkOwner(host, ownerId)
     this.proxy = dependencies.linkProxy?.({
       api: host.api,
       taskDirectory: () => host.files.createDirectory(task.id),
@@ -196,6 +203,7 @@ export class DockerController implements Controller {
       api.engine.apiVersion,
     )
 
+    if (this.#networkOwner !== undefined) body = await this.#networkOwner.join(body, signal)
     if (usesDiscovery(task.serviceAnnotations.labels)) body = await this.#mountDiscoverySocket(body, signal)
     else if (socketMounts !== undefined) body = await socketMounts.redirect(body)
     return { ...body, Image, Labels: { ...body.Labels, [ownerLabel]: owner.label } }
@@ -415,12 +423,17 @@ export class DockerController implements Controller {
     await this.#engineStep(signal, () =>
       this.#writeFiles(planFiles(this.#task, this.#dependencies), container.Config.Image, signal),
     )
+    const checkOwner = () =>
+      this.#engineStep(signal, async () => this.#networkOwner?.check(container, signal))
+    await checkOwner()
     try {
       await api.startContainer(container.Id, signal)
       this.#watch.noteStart()
       this.#startedAtMs = this.#host.env.nowMs()
     } catch (error) {
       if (signal.aborted) throw error
+      // A sidecar cannot start if its owner has just ended.
+      await checkOwner()
       const temporary = hasCode(error, 'Unavailable')
       throw startError(errorText(error), { cause: error, temporary })
     }
@@ -486,7 +499,12 @@ export class DockerController implements Controller {
    * Returns the path of the network namespace. Podman reports no `SandboxKey` for a namespace that skepd has created.
    */
   #getSandboxPath({ NetworkSettings }: ContainerInspect): string {
-    return this.#host.networks.endpoints(this.#task.id)[0]?.sandbox ?? NetworkSettings.SandboxKey ?? ''
+    const { id, assignment } = this.#task
+    return (
+      this.#host.networks.endpoints(assignment?.networkOwnerId ?? id)[0]?.sandbox ??
+      NetworkSettings.SandboxKey ??
+      ''
+    )
   }
 
   namesNoPort(): boolean {
@@ -503,6 +521,23 @@ export class DockerController implements Controller {
 
   async wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     signal.throwIfAborted()
+    const owner = this.#networkOwner
+    if (owner === undefined) return this.#waitForExit(signal, onPause)
+
+    // A sidecar that has lost its network must stop, even if no manager is reachable.
+    const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
+    const over = new AbortController()
+    const untilOver = anySignal([signal, over.signal]).signal
+    const hasLostNetwork = await Promise.race([
+      this.#waitForExit(untilOver, onPause).then(() => false),
+      owner.untilEnded(container, untilOver).then(() => true),
+    ]).finally(() => over.abort())
+    if (!hasLostNetwork) return
+    await this.shutdown(signal)
+    throw ownerEndedError()
+  }
+
+  async #waitForExit(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     const id = this.#outcome?.Id
     let startedAt = this.#outcome?.State.StartedAt
     this.#outcome = undefined
@@ -572,6 +607,8 @@ export class DockerController implements Controller {
       await this.shutdown(signal)
       ended = await this.#watch.until(signal, hasEnded)
     }
+    // Podman leaves the namespace connected, and a VPN client may have taken its firewall down as it exited.
+    if (this.#dependencies.sidecars?.exist()) await this.#host.networks.release(this.#task, signal)
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
     if (unhealthy) throw unhealthyError(ExitCode, describeLastCheck(container))
@@ -612,7 +649,11 @@ export class DockerController implements Controller {
     // Wait for open HTTP requests only if the managers are stopping the task. Otherwise the proxies would keep sending
     // it new requests.
     const connections = endpoint && !isDesired(task) && proxyConnections(task, endpoint.sandbox)
-    const stop = () => this.#ensureStopped(signal)
+    const stop = async () => {
+      // A VPN client may take its firewall down as it stops, so nothing else must be left in its network.
+      await this.#dependencies.sidecars?.stop(signal)
+      return this.#ensureStopped(signal)
+    }
     const isServed = () => dataPath?.servesSite(task.serviceId) === true
     if (connections) await stopAfterRequests(env, { task, connections, isServed, stop }, signal)
     else await stop()

@@ -114,6 +114,26 @@ test('long names are shortened, and stay different', () => {
   assert.deepEqual([new Set(names).size, ...names.map(({ length }) => length)], [4, 6, 63, 63, 63])
 })
 
+test('a service with network_mode service:NAME gets no network, and waits only for the start of its owner', () => {
+  const { services, dependencies } = stackWith(
+    'network_mode: "service:v.pn", depends_on: { v.pn: { condition: service_healthy, restart: true } }',
+    '  v.pn: { image: vpn }\n  c: { image: busybox, network_mode: "service:a" }',
+  )
+  assert.deepEqual(
+    services.map(({ Labels, TaskTemplate }) => [
+      Labels?.['skep.network-mode'],
+      TaskTemplate?.Networks?.length,
+    ]),
+    [
+      ['service:shop_v-pn', 0],
+      [undefined, 1],
+      ['service:shop_v-pn', 0],
+    ],
+  )
+  const waitsForStart = { condition: 'started', required: true, restart: false }
+  assert.deepEqual(dependencies[0], { serviceName: 'shop_a', dependsOn: 'shop_v-pn', ...waitsForStart })
+})
+
 test('a service with network_mode none gets its own internal network', () => {
   const { networks, services } = stackWith('network_mode: none')
   assert.deepEqual(
@@ -191,9 +211,9 @@ test('legacy limit keys and platform take effect', () => {
 
 const b = '  b: { image: busybox, ports: ["127.0.0.2:80:80"] }\n'
 const refusals: readonly (readonly [keys: string, rest: string, message: RegExp])[] = [
-  ['network_mode: "service:b"', b, /:2: services.a.network_mode: .* put both services into one network/],
   ['networks: { default: { ipv6_address: "fd00::5" } }', '', /:2: .*ipv6_address: .* the service's name/],
   ['networks: { default: { ipv4_address: 10.0.0.256 } }', '', /:2: .*ipv4_address: .* not an IPv4 address/],
+  ['network_mode: "service:b", links: ["b:c"]', b, /:2: services.a.links: .* move the links there/],
   ['ports: ["127.0.0.1:80:80"]', b, /:3: services.b.ports: service a publishes 80\/tcp too/],
   ['ports: ["127.0.0.1:80:80", "127.0.0.2:80:81"]', '', /:2: .* several ports of the container/],
   ['ports: ["80:80", "81:81", "80-81:82"]', '', /:2: .* widen the range/],

@@ -89,6 +89,7 @@ const refused: Readonly<Record<string, readonly string[]>> = {
   'skep.gpus': ['all'],
   'skep.http.proxy': ['true'],
   'skep.ipc': ['host', 'shareable'],
+  'skep.network-mode': ['service:zebra_web'],
   'skep.pid': ['host'],
   'skep.privileged': ['true'],
   'skep.project-paths': ['{"./data":"/etc"}'],
@@ -128,6 +129,7 @@ test('a deployer may set no other label of the table without a grant', async () 
 const { allows, refuses, needsGrant } = service
 const host = 'host=shop.test'
 
+needsGrant({ 'skep.network-mode': 'service:shop_db' }, 'label=skep.network-mode')
 needsGrant({ 'skep.http': 'shop.test/api:80' }, host)
 needsGrant({ 'skep.http': 'shop.test:80,www.shop.test:80' }, 'host=www.shop.test', host)
 refuses({ 'skep.http': '*.shop.test:80' }, '', host)

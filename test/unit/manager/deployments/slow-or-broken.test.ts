@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { buildEndpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
 import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { latestClusterVersion } from '../../../../src/model/cluster/cluster-version.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { Task, TaskStatus } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -305,6 +306,28 @@ test('a service that waits for its dependency does not excuse the crashes of tha
   const release = (tag: number) => [service(`db:${tag}`), service(`web:${tag}`)]
   await shop.deploy(release(1), [needs('web', 'db')])
   assert.equal(await shop.deploy(release(2), [needs('web', 'db')]), 'failed rolled-back db')
+})
+
+const sidecar = service('app:1', { Labels: { 'skep.network-mode': 'service:vpn' } })
+const build = { release: '0.2.0', clusterVersion: latestClusterVersion }
+
+test('one deployment puts a running service behind a VPN, which takes over its port', async (t) => {
+  const shop = await openShop(t, {})
+  await shop.h.write((tx) => tx.update('nodes', 'node001', { build }))
+  const published = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 80 }] } }
+  await shop.deploy([service('app:1', published)])
+  assert.equal(await shop.deploy([service('vpn:1', published), sidecar], [needs('app', 'vpn')]), 'done')
+  assert.equal(await shop.deploy([service('vpn:2', published), sidecar], [needs('app', 'vpn')]), 'done')
+  assert.equal(shop.newest('app:1').assignment?.networkOwnerId, shop.newest('vpn:2').id)
+  assert.deepEqual([shop.running(), shop.problems()], [['app:1', 'vpn:2'], []])
+})
+
+test('a network owner whose port stays closed does not excuse the crashes of its sidecar forever', async (t) => {
+  const shop = await openShop(t, { 'vpn:1': { listenMs: 1e9 }, 'app:1': crashes })
+  await shop.h.write((tx) => tx.update('nodes', 'node001', { build }))
+  await shop.begin([service('vpn:1', port), sidecar], [needs('app', 'vpn')])
+  await shop.h.run(200_000)
+  assert.deepEqual([shop.attempt().state, shop.attempt().cause?.serviceName], ['failed', 'app'])
 })
 
 test('a first deployment waits for a published port, but not for long for a port that its image only exposes', async (t) => {

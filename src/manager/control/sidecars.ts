@@ -1,0 +1,103 @@
+// Validates sidecars and their network owners. `model/services/sidecars.ts` defines both words.
+import { isDeepStrictEqual } from 'node:util'
+import { SwarmError } from '../../model/errors.js'
+import { badLabel } from '../../model/labels/index.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
+import type { Service } from '../../model/objects.js'
+import { oneOffLabel } from '../../model/services/one-off.js'
+import { getServiceMode, isGlobal } from '../../model/services/service-mode.js'
+import { getNetworkOwnerName, isSidecar, networkModeLabel } from '../../model/services/sidecars.js'
+import { joinsProxyNetwork } from '../../model/services/sites.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { Tx } from '../../store/store.js'
+import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
+import { findOwnerService, listSidecars } from '../policy/sidecars.js'
+
+const refusal = (field: string, text: string) =>
+  new SwarmError('InvalidArgument', text, { details: { field } })
+
+/**
+ * Refuses the settings of a sidecar that belong to its network owner. Docker refuses them too, when it creates the
+ * container. Behaviour: moby runconfig/hostconfig.go, validateNetContainerMode.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function validateSidecar(spec: ServiceSpec): void {
+  const owner = getNetworkOwnerName(spec.Labels)
+  if (owner === undefined) return
+  const { Hostname, Hosts, DNSConfig } = spec.TaskTemplate?.ContainerSpec ?? {}
+  const settings = [
+    ['networks', 'TaskTemplate.Networks', joinedNetworks(spec).length],
+    ['published ports', 'EndpointSpec.Ports', spec.EndpointSpec?.Ports?.length],
+    ['a host name', 'TaskTemplate.ContainerSpec.Hostname', Hostname],
+    ['extra hosts', 'TaskTemplate.ContainerSpec.Hosts', Hosts?.length],
+    ['DNS servers', 'TaskTemplate.ContainerSpec.DNSConfig.Nameservers', DNSConfig?.Nameservers?.length],
+    ['a site or a proxy', 'Labels[skep.http]', joinsProxyNetwork(spec.Labels)],
+  ] as const
+  for (const [title, field, isSet] of settings) {
+    if (isSet)
+      throw refusal(
+        field,
+        `a service in the network of ${owner} cannot have ${title}: move that setting to ${owner}`,
+      )
+  }
+  checkOneTask(spec, `a service in the network of ${owner}`)
+}
+
+/**
+ * Checks a service that the transaction has written against its network owner, or against its sidecars.
+ * @param before the service's spec before the transaction. Undefined for a new service.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function checkSharedNetwork(tx: Tx, service: Service, before: ServiceSpec | undefined): void {
+  const { Labels } = service.spec
+  const [sidecar] = listSidecars(tx, service)
+  if (sidecar !== undefined) checkOwner(service, sidecar.spec.Name)
+
+  const name = getNetworkOwnerName(Labels)
+  if (name === undefined) return checkOneOff(tx, service)
+  const owner = findOwnerService(tx, Labels)
+  // A sidecar whose owner was removed can still be scaled or updated.
+  if (owner === undefined && name !== getNetworkOwnerName(before?.Labels))
+    throw badLabel(networkModeLabel, `its network owner, ${name}, must be a service of the same stack`)
+  if (owner === undefined || isDeepStrictEqual(service.spec, before)) return
+  // An administrator may have put the owner into the host's network, or into that of another stack.
+  if (tx.byDeployer && findObstacleToDeployer(tx, owner.spec) !== undefined)
+    throw badLabel(
+      networkModeLabel,
+      `only an administrator can use the network of ${name}, because of its settings`,
+    )
+  checkOwner(owner, service.spec.Name)
+}
+
+function checkOwner({ spec }: Service, sidecarName: string): void {
+  const subject = `${spec.Name} shares its network with ${sidecarName}, so it`
+  const ownerName = getNetworkOwnerName(spec.Labels)
+  if (ownerName !== undefined)
+    throw badLabel(
+      networkModeLabel,
+      `${subject} needs a network of its own: let both use that of ${ownerName}`,
+    )
+  if (getServiceMode(spec) !== 'replicated')
+    throw refusal('Mode', `${subject} must be a replicated service: remove its mode`)
+  checkOneTask(spec, subject)
+}
+
+/** Refuses a spec with which two tasks run at once. Two sidecars would compete for a port, and two owners for a sidecar. */
+function checkOneTask(spec: ServiceSpec, subject: string): void {
+  if (isGlobal(spec) || (spec.Mode?.Replicated?.Replicas ?? 1) > 1)
+    throw refusal('Mode', `${subject} can have only one replica`)
+  for (const config of ['UpdateConfig', 'RollbackConfig'] as const) {
+    if (spec[config]?.Order === 'start-first')
+      throw refusal(`${config}.Order`, `${subject} cannot have two tasks at once: use the order stop-first`)
+  }
+}
+
+/** Refuses `skep run` for a sidecar if the job would get a network of its own, as it does from `skep` 0.1. */
+function checkOneOff(tx: Tx, { spec }: Service): void {
+  const [origin] = tx.services.by('name', spec.Labels?.[oneOffLabel]?.toLowerCase())
+  if (origin !== undefined && isSidecar(origin.spec.Labels))
+    throw badLabel(
+      oneOffLabel,
+      `a one-off task of ${origin.spec.Name} needs its label ${networkModeLabel}: upgrade skep`,
+    )
+}

@@ -1,0 +1,87 @@
+import type { ContainerInspect } from '../../../client/responses.js'
+import type { Env } from '../../../env/env.js'
+import type { EngineApi } from '../../engine/api.js'
+import type { ContainerCreateBody } from '../../engine/types.js'
+import { taskIdLabel } from '../container-config.js'
+import { TaskError } from '../interface.js'
+import { ownerEndedError } from '../task-errors.js'
+import type { ContainerEvents } from './container-events.js'
+import { isUnhealthy } from './container-states.js'
+import { ContainerWatch } from './container-watch.js'
+import { isNotFound } from './engine-errors.js'
+import type { HealthRunner } from './health-runner.js'
+
+interface OwnerHost {
+  readonly env: Env
+  readonly api: EngineApi
+  readonly events: ContainerEvents
+  readonly health: Pick<HealthRunner, 'judge'>
+}
+
+/**
+ * A label of a sidecar's container, with the start time of the owner's container. `docker restart` gives the owner a
+ * new network namespace, and leaves the sidecar in the old one.
+ */
+const ownerStartLabel = 'com.docker.skep.network-owner-start'
+
+/** The container whose network namespace a sidecar joins. */
+export class NetworkOwner {
+  readonly #host: OwnerHost
+  readonly #taskId: string
+
+  /** @param taskId the owner's task. */
+  constructor(host: OwnerHost, taskId: string) {
+    this.#host = host
+    this.#taskId = taskId
+  }
+
+  /** Adds the owner's network to the request that creates the sidecar. @throws {TaskError} if the owner has ended. */
+  async join(body: ContainerCreateBody, signal: AbortSignal): Promise<ContainerCreateBody> {
+    const owner = await this.#inspect(signal)
+    if (!isUsable(owner)) throw ownerEndedError()
+    return {
+      ...body,
+      Labels: { ...body.Labels, [ownerStartLabel]: owner.State.StartedAt },
+      HostConfig: { ...body.HostConfig, NetworkMode: `container:${owner.Id}` },
+    }
+  }
+
+  /** @throws {TaskError} if the owner no longer has the network for which the sidecar was created. */
+  async check(sidecar: ContainerInspect, signal: AbortSignal): Promise<void> {
+    if (!hasNetworkOf(sidecar, await this.#inspect(signal))) throw ownerEndedError()
+  }
+
+  /** Resolves when `check` would throw. */
+  async untilEnded(sidecar: ContainerInspect, signal: AbortSignal): Promise<void> {
+    const { env, api, events } = this.#host
+    // The owner's own controller runs its health checks.
+    const health = { watch: () => () => undefined }
+    const watch = new ContainerWatch({ env, api, events, health }, () => this.#inspect(signal))
+    try {
+      await watch.until(signal, (owner) => !hasNetworkOf(sidecar, owner))
+    } catch (error) {
+      if (!(error instanceof TaskError && error.failure === 'lost')) throw error
+    }
+  }
+
+  /** @throws {TaskError} if the container is gone. */
+  async #inspect(signal: AbortSignal): Promise<ContainerInspect> {
+    const { api, health } = this.#host
+    const listed = await api.listContainers({ label: [`${taskIdLabel}=${this.#taskId}`] })
+    // A standalone container has the same labels if its image was committed from the owner, so prefer the task's name.
+    const owner =
+      listed.find(({ Names }) => Names?.some((name) => name.endsWith(`.${this.#taskId}`))) ?? listed[0]
+    if (owner === undefined) throw ownerEndedError()
+    try {
+      return health.judge(await api.inspectContainer(owner.Id, signal))
+    } catch (error) {
+      throw isNotFound(error) ? ownerEndedError() : error
+    }
+  }
+}
+
+/** Whether the owner runs and will keep running. The agent stops an unhealthy container. */
+const isUsable = (owner: ContainerInspect) => owner.State.Running && !isUnhealthy(owner)
+
+const hasNetworkOf = (sidecar: ContainerInspect, owner: ContainerInspect) =>
+  isUsable(owner) && owner.State.StartedAt === sidecar.Config.Labels?.[ownerStartLabel]
