@@ -80,6 +80,7 @@ export interface HostConfig {
   readonly IpcMode?: string
   readonly UsernsMode?: string
   readonly Devices?: readonly object[] | null
+  readonly DeviceCgroupRules?: readonly string[]
   readonly DeviceRequests?: readonly object[] | null
   readonly MaskedPaths?: readonly string[] | null
   readonly ReadonlyPaths?: readonly string[] | null

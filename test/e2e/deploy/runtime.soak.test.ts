@@ -1,30 +1,35 @@
 // `runtime` and `device_cgroup_rules` on real hosts, under Skep and under Compose. Only hosts 2 and 3 have crun.
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { runProgram, skep } from '../../lib/clients/skep-cli.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
-import { condaProgram, unpackDebs } from '../../lib/images/packages.js'
+import { unpackDebian } from '../../lib/images/debian-packages.js'
+import { condaProgram } from '../../lib/images/packages.js'
 import { succeeded } from '../../lib/labs/site-bed.js'
-import { needs } from '../../lib/needs.js'
-import { cachedFile } from '../../lib/runner/cache.js'
+import { findProgram, needs } from '../../lib/needs.js'
 
-/**
- * Returns a script that runs crun, and appends its arguments to `log`. It hides the hierarchy of cgroup v2, because crun
- * refuses hosts that mix both versions.
- */
-function crunScript(log: string): string {
-  const root = cachedFile('crun', [], (scratch) => unpackDebs(['crun'], scratch))
-  return `#!/bin/sh
-echo "$@" >>${log}
-export LD_LIBRARY_PATH=$(echo ${root}/usr/lib/*-linux-gnu)
-exec unshare --mount --propagation slave sh -c '
-  [ ! -d /sys/fs/cgroup/unified ] || umount /sys/fs/cgroup/unified
-  exec ${root}/usr/bin/crun "$@"' sh "$@"
+const logOf = ({ dir }: Host) => join(dir, 'crun.log')
+
+/** Starts the host's dockerd with the runtime `crun`, which writes the arguments of each call to a new log. */
+async function startWithCrun(host: Host): Promise<void> {
+  const root = unpackDebian('crun', { suite: 'trixie', packages: ['crun', 'iptables'] })
+  const [shell, wrapper] = [join(host.dir, 'busybox'), join(host.dir, 'crun')]
+  // The `/usr` of dockerd has no shell, and lacks two libraries.
+  copyFileSync(findProgram('busybox') ?? assert.fail('no busybox'), shell)
+  const script = `#!${shell} sh
+echo "$@" >>${logOf(host)}
+export LD_PRELOAD="$(echo ${root}/usr/lib/*/libyajl.so.2 ${root}/usr/lib/*/libcap.so.2)"
+exec ${root}/usr/bin/crun "$@"
 `
+  writeFileSync(wrapper, script, { mode: 0o755 })
+  writeFileSync(logOf(host), '')
+  // crun refuses hosts that mix both versions of cgroups.
+  await host.exec('sh', '-c', '! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified')
+  await host.startEngine(['--add-runtime', `crun=${wrapper}`])
 }
 
 /** Prints whether the container may open /dev/kmsg, which no container may by default. */
@@ -37,12 +42,10 @@ const both = { runtime: 'crun', device_cgroup_rules: ['c 1:11 w'] }
 
 suite(
   'a runtime and a rule for devices',
-  { skip: needs('cli', 'engine', 'podman', 'nftables', 'apt', 'conda') },
+  { skip: needs('cli', 'engine', 'podman', 'nftables', 'current-tools', 'conda') },
   () => {
     let cluster: TestCluster
     const host = (number: number) => cluster.hosts.host(number)
-    const logOf = ({ dir }: Host) => join(dir, 'crun.log')
-    const crunFlags = ({ dir }: Host) => ['--add-runtime', `crun=${join(dir, 'crun')}`]
 
     function writeFile(keys: object): string {
       const file = join(host(1).dir, 'compose.yaml')
@@ -90,9 +93,8 @@ suite(
         {
           async prepare(hosts) {
             for (const one of [hosts.host(2), hosts.host(3)]) {
-              writeFileSync(join(one.dir, 'crun'), crunScript(logOf(one)), { mode: 0o755 })
               await one.killEngine('SIGTERM')
-              await one.startEngine(crunFlags(one))
+              await startWithCrun(one)
             }
           },
         },
@@ -100,20 +102,20 @@ suite(
     })
     after(() => cluster?.stop())
 
-    test('without a runtime, the rule works on all engines', async () => {
-      const keys = { device_cgroup_rules: both.device_cgroup_rules }
+    test('Docker and Podman both have runc', async () => {
+      const keys = { runtime: 'runc' }
       succeeded(await composeUp(keys))
       succeeded(await deploy(keys))
-      await settles([1, 1, 1, 1], 'runc allowed')
+      await settles([1, 1, 1, 1], 'runc denied')
     })
 
-    test('an update removes the rule, and moves the tasks to the nodes with the runtime', async () => {
+    test('an update moves the tasks to the nodes with the runtime', async () => {
       succeeded(await composeUp({ runtime: 'crun' }))
       succeeded(await deploy({ runtime: 'crun' }))
       await settles([0, 2, 2, 0], 'crun denied')
     })
 
-    test('an update adds the rule again', async () => {
+    test('an update adds the rule', async () => {
       succeeded(await composeUp(both))
       succeeded(await deploy(both))
       await settles([0, 2, 2, 0], 'crun allowed')
@@ -150,8 +152,7 @@ suite(
 
     test('after a reboot, the containers have both again', async () => {
       await host(2).reboot()
-      writeFileSync(logOf(host(2)), '')
-      await host(2).startEngine(crunFlags(host(2)))
+      await startWithCrun(host(2))
       await cluster.node(2).skepd.restart('SIGKILL')
       await settles([0, 4, 0, 0], 'crun allowed')
     })
@@ -159,9 +160,8 @@ suite(
     test('waiting tasks start once a node gets the runtime', async () => {
       await cluster.node(1).docker.ok('node update --availability drain node-2')
       await settles([0, 0, 0, 0], 'crun allowed')
-      writeFileSync(join(host(1).dir, 'crun'), crunScript(logOf(host(1))), { mode: 0o755 })
       await host(1).killEngine('SIGTERM')
-      await host(1).startEngine(crunFlags(host(1)))
+      await startWithCrun(host(1))
       await settles([4, 0, 0, 0], 'crun allowed')
     })
   },

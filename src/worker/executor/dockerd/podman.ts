@@ -4,12 +4,18 @@ import { TaskError } from '../interface.js'
 /**
  * Adapts a create request for Podman. Podman joins a health check's command with spaces and splits it again, so
  * arguments with spaces are sent as one JSON array. Behaviour: podman 4.3 pkg/specgenutil, makeHealthCheckFromCli.
- * @throws {TaskError} if the request asks for GPUs, which Podman's API would silently ignore.
+ * @throws {TaskError} if the request asks for GPUs or has rules for devices, which Podman's API would silently ignore.
  */
 export function forPodman(body: ContainerCreateBody): ContainerCreateBody {
   if ((body.HostConfig?.DeviceRequests ?? []).length > 0) {
     throw new TaskError(
       'Podman takes no GPUs and no CDI devices over its Docker API: name their files in skep.devices, or place the service on nodes with Docker',
+    )
+  }
+  // See containers/podman#17106.
+  if (body.HostConfig?.DeviceCgroupRules !== undefined) {
+    throw new TaskError(
+      'Podman may ignore device_cgroup_rules over its Docker API: list the devices in skep.devices, or place the service on nodes with Docker',
     )
   }
   // Drop variables without a value. Podman would take the value from its own environment, where it may be a password.

@@ -180,6 +180,12 @@ describe('container of a task', () => {
     assert.throws(() => forPodman(body), { name: 'TaskError', message: /^Podman takes no GPUs/ })
   })
 
+  it('is rejected with a rule for devices on Podman, which would ignore it', () => {
+    const labels = { 'skep.device-cgroup-rules': 'c 1:11 w' }
+    const body = buildContainerConfig(task({}, { serviceAnnotations: { name: 'web', labels } }), dependencies)
+    assert.throws(() => forPodman(body), { name: 'TaskError', message: /device_cgroup_rules/ })
+  })
+
   it('has no variable without a value on Podman, which would copy its own', () => {
     const body = buildContainerConfig(task({ Env: ['A=1', 'REGISTRY_PASSWORD', 'B='] }), dependencies)
     assert.deepEqual(forPodman(body).Env, ['A=1', 'B='])
