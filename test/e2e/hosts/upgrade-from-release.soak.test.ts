@@ -1,17 +1,33 @@
-// Upgrades a running swarm from the newest release to this build. If there is no release, it starts from HEAD.
+// Upgrades a running swarm of three managers and a worker from the previous release to this build.
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite } from 'node:test'
-import { eventually } from '../../lib/eventually.js'
+import { packageVersion } from '../../../src/env/package-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
+import type { Versions } from '../../../src/routes/status.js'
+import { eventually, waitTimeoutMs } from '../../lib/eventually.js'
+import type { Debian } from '../../lib/hosts/debian.js'
 import { importArchive, importBusybox } from '../../lib/images/busybox.js'
 import { whoamiArchive } from '../../lib/images/whoami.js'
 import { engineSocketOf, importProxyImage, labSteps, skip, TutorialLab } from '../../lib/labs/tutorial-lab.js'
 import { buildPackageOf, findNewestRelease } from '../../lib/release/history.js'
 
-/** This build may still have the release's version, and `skep host upgrade` would then do nothing. */
-const nextVersion = '999.0.0'
-const addresses = ['10.201.0.1', '10.201.0.2', '10.201.0.3']
+const managers = ['10.201.0.1', '10.201.0.2', '10.201.0.3']
+const worker = '10.201.0.4'
+const addresses = [...managers, worker]
+
+/** The Compose keys that the latest cluster version has added, each with a service that uses it. */
+const newKeys: Readonly<Record<string, object>> = {
+  runtime: { runtime: 'runc' },
+  device_cgroup_rules: { device_cgroup_rules: ['c 1:11 w'] },
+  ipv4_address: { networks: { fixed: { ipv4_address: '172.30.0.53' } } },
+  network_mode: { network_mode: 'service:owner' },
+}
+
+/** Makes apt wait before it installs a package, until the test deletes `/run/held`. */
+const holdApt = `echo 'DPkg::Pre-Invoke { "touch /run/held; while [ -e /run/held ]; do sleep 0.1; done"; };' \\
+  >/etc/apt/apt.conf.d/hold`
 
 /** A visit to the site passes the proxy, a look-up in Skep's DNS, and the virtual IP of `api`. */
 const composeFile = `
@@ -37,12 +53,78 @@ const page = `#!/bin/sh
 answer=$(nc api 80 </dev/null) && [ -n "$answer" ] && printf 'Content-Type: text/plain\\r\\n\\r\\nok\\n'
 `
 
-suite('an upgrade from the newest release', { skip }, () => {
+suite('an upgrade from the previous release', { skip }, () => {
   let lab: TutorialLab
   const step = labSteps(() => lab)
   const onAll = (script: string) => Promise.all(lab.hosts.map((host) => host.run(script)))
   const listContainers = () =>
-    onAll("docker inspect --format '{{.Name}} {{.State.StartedAt}}' $(docker ps --quiet) | sort")
+    onAll(
+      "docker inspect --format '{{.Name}} {{.State.StartedAt}}' $(docker ps --quiet) | sed /new_/d | sort",
+    )
+  const readClusterVersion = async () =>
+    (
+      JSON.parse(await lab.host(1).run('skep status --format json 2>/dev/null || :')) as {
+        versions: Versions
+      }
+    ).versions.clusterVersion
+  const listNewOnWorker = async () =>
+    (await lab.host(4).run('docker ps --all --filter name=new_ --format {{.Names}}')).match(
+      /new_(?!owner)\w+/g,
+    ) ?? []
+
+  /** Writes the project `new`, whose services use these of the new keys on the worker. Returns its flag. */
+  function writeNewProject(keys: readonly string[]): string {
+    const deploy = { placement: { constraints: ['node.role==worker'] } }
+    const plain = { image: 'busybox', command: 'sleep 9999', stop_signal: 'KILL', deploy }
+    const services = Object.fromEntries(keys.map((key) => [key, { ...plain, ...newKeys[key] }]))
+    const networks = { fixed: { ipam: { config: [{ subnet: '172.30.0.0/24' }] } } }
+    const file = join(lab.home, 'new.yaml')
+    writeFileSync(file, JSON.stringify({ name: 'new', services: { ...services, owner: plain }, networks }))
+    return `--file ${file}`
+  }
+
+  /** Each manager refuses the new keys, whether it has been upgraded or not. */
+  async function checkMixedManagers(): Promise<void> {
+    for (const address of managers) {
+      for (const key of Object.keys(newKeys)) {
+        const line = `skep ${writeNewProject([key])} deploy --host ssh://root@${address}`
+        const reason = `services\\.${key}\\.\\w+: needs cluster version ${latestClusterVersion}, .* host upgrade`
+        assert.match(await lab.run(line, { code: 1 }), new RegExp(reason))
+      }
+    }
+    assert.doesNotMatch(await lab.host(1).run('docker service ls'), /new_/)
+  }
+
+  /** The managers accept the new keys, but the old worker gets none of their tasks. */
+  async function checkOldWorker(): Promise<void> {
+    await eventually(
+      'the new cluster version',
+      async () => (await readClusterVersion()) === latestClusterVersion,
+    )
+    await lab.run(`skep ${writeNewProject(Object.keys(newKeys))} deploy --detach`)
+    for (const key of Object.keys(newKeys)) {
+      await eventually(`the task with ${key} to wait`, async () =>
+        (await lab.host(1).run(`docker service ps --no-trunc new_${key}`)).includes(
+          'skepd needs an upgrade on 1 node',
+        ),
+      )
+    }
+    assert.deepEqual(await listNewOnWorker(), [])
+  }
+
+  /** Runs the upgrade, and calls `check` whenever it is about to install the package on a host. */
+  async function upgradeInSteps(check: (upgradedHosts: number) => Promise<void>): Promise<void> {
+    const heldFile = (host: Debian) => host.path('run/held')
+    const releaseInTurn = async () => {
+      for (let upgraded = 0; upgraded < addresses.length; upgraded++) {
+        const held = await eventually('the next host', () => lab.hosts.map(heldFile).find(existsSync))
+        await check(upgraded)
+        rmSync(held)
+      }
+    }
+    await onAll(holdApt)
+    await Promise.all([lab.run('skep host upgrade --yes', { timeoutMs: 2 * waitTimeoutMs }), releaseInTurn()])
+  }
 
   function visit(address: string): Promise<string> {
     const flags = [
@@ -74,9 +156,9 @@ suite('an upgrade from the newest release', { skip }, () => {
   }
 
   before(async () => {
-    const packages = buildPackageOf(findNewestRelease() ?? 'HEAD')
-    lab = await TutorialLab.create()
-    await lab.repack(nextVersion)
+    // While a release is tested, the changelog has its date already.
+    const packages = buildPackageOf(findNewestRelease(packageVersion()) ?? assert.fail('no earlier release'))
+    lab = await TutorialLab.create({ servers: addresses.length })
     cpSync(packages, join(lab.home, 'release'), { recursive: true })
     mkdirSync(lab.project)
     writeFileSync(join(lab.project, 'compose.yaml'), composeFile)
@@ -86,11 +168,12 @@ suite('an upgrade from the newest release', { skip }, () => {
   })
   after(() => lab?.stop())
 
-  step("the release's own skep sets up three hosts, and deploys a site", async () => {
+  step("the release's own skep sets up the hosts, and deploys a site", async () => {
     await lab.run('dpkg-deb --extract ~/release/*.deb ~/release/files')
     await lab.run('export PATH=~/release/files/usr/bin:$PATH')
     await lab.run(`cd ${lab.project}`)
-    await lab.run(`skep host add --yes --package ~/release ${addresses.map((ip) => `root@${ip}`).join(' ')}`)
+    await lab.run(`skep host add --yes --package ~/release ${managers.map((ip) => `root@${ip}`).join(' ')}`)
+    await lab.run(`skep host add --yes --package ~/release --worker root@${worker}`)
     for (const host of lab.hosts) {
       await importProxyImage(host)
       await importBusybox(engineSocketOf(host), [])
@@ -106,10 +189,19 @@ suite('an upgrade from the newest release', { skip }, () => {
   step('this build upgrades them, fails no request, and replaces no task', async () => {
     await lab.run(`export PATH=${lab.source}/bin:$PATH`)
     const containers = await listContainers()
-    const { pages, reports } = await sendTrafficDuring(() => lab.run('skep host upgrade --yes --package ~'))
+    const hasNewKeys = (await readClusterVersion()) < latestClusterVersion
+    const { pages, reports } = await sendTrafficDuring(() =>
+      upgradeInSteps(async (upgradedHosts) => {
+        if (hasNewKeys && upgradedHosts === managers.length - 1) await checkMixedManagers()
+        if (hasNewKeys && upgradedHosts === managers.length) await checkOldWorker()
+      }),
+    )
     console.log(`${pages.length} visits, and ${reports.map(({ asked }) => asked).join(' + ')} connections`)
 
-    assert.deepEqual(new Set(await onAll('skepd --version')), new Set([`skepd version ${nextVersion}\n`]))
+    assert.deepEqual(
+      new Set(await onAll('skepd --version')),
+      new Set([`skepd version ${packageVersion()}\n`]),
+    )
     assert.deepEqual(new Set(pages), new Set(['ok\n']))
     for (const { asked, failures } of reports) {
       assert.notEqual(asked, 0)
@@ -117,11 +209,17 @@ suite('an upgrade from the newest release', { skip }, () => {
     }
     assert.deepEqual(await listContainers(), containers)
     assert.doesNotMatch(await eventually('the status to be clear', () => lab.run('skep status')), /mixed/)
+    const expected = hasNewKeys ? Object.keys(newKeys).map((key) => `new_${key}`) : []
+    await eventually('the waiting tasks', async () => {
+      assert.deepEqual(new Set(await listNewOnWorker()), new Set(expected))
+      return true
+    })
   })
 
-  step('deploying the same file with this build replaces no task either', async () => {
+  step("deploying the same file replaces no task either, with this skep or the release's", async () => {
     const containers = await listContainers()
-    await lab.run('skep deploy')
+    for (const skep of ['skep', '~/release/files/usr/bin/skep'])
+      await lab.run(`${skep} deploy && ${skep} status`)
     assert.deepEqual(await listContainers(), containers)
   })
 })

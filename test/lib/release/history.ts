@@ -11,11 +11,13 @@ const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' 
 /**
  * Returns the commit of the newest release that has a date in the changelog, or undefined if none has. Clones may lack
  * the release's tag, so the commit that wrote the date stands in for it.
+ * @param except a version to pass over.
  * @throws if the clone lacks that commit.
  */
-export function findNewestRelease(): string | undefined {
-  const dated = /^## (\S+) \(\d{4}-\d\d-\d\d\)$/m.exec(readFileSync('CHANGELOG.md', 'utf8'))
-  if (dated === null) return undefined
+export function findNewestRelease(except?: string): string | undefined {
+  const headings = readFileSync('CHANGELOG.md', 'utf8').matchAll(/^## (\S+) \(\d{4}-\d\d-\d\d\)$/gm)
+  const dated = [...headings].find(([, named]) => named !== except)
+  if (dated === undefined) return undefined
   const [heading, version] = dated
   const tag = `v${version}`
   if (git('tag', '--list', tag) !== '') return git('rev-parse', `${tag}^{commit}`)
