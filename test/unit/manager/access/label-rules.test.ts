@@ -130,6 +130,7 @@ const { allows, refuses, needsGrant } = service
 const host = 'host=shop.test'
 
 needsGrant({ 'skep.network-mode': 'service:shop_db' }, 'label=skep.network-mode')
+needsGrant({ 'skep.ip': 'shop_default=10.0.1.9' }, 'label=skep.ip')
 needsGrant({ 'skep.http': 'shop.test/api:80' }, host)
 needsGrant({ 'skep.http': 'shop.test:80,www.shop.test:80' }, 'host=www.shop.test', host)
 refuses({ 'skep.http': '*.shop.test:80' }, '', host)

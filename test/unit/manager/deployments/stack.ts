@@ -89,7 +89,11 @@ export async function openStack(
     }))
     const networks = services
       .flatMap((one) => one.TaskTemplate?.Networks ?? [])
-      .map(({ Target = '' }) => ({ Name: Target, Labels: { [stackLabel]: 'shop' } }))
+      .map(({ Target = '' }) => ({
+        Name: Target,
+        Labels: { [stackLabel]: 'shop' },
+        ...(Target === 'fixed' && { IPAM: { Config: [{ Subnet: '172.20.0.0/24' }] } }),
+      }))
     const stack = { networks, configs: [], secrets: [], services, dependencies, composeServices }
     return written(control().deployStack({ name: 'shop', stack, prune: true, leaveData, rollbackTo, dryRun }))
   }
