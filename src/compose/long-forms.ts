@@ -126,6 +126,7 @@ export const longForms = new PathRules<Rewrite>({
   // An empty server typically comes from `${DNS:-}`.
   [`${service}dns`]: (value) => asTexts(value).filter((server) => server !== ''),
   ...group(command, service, 'command entrypoint post_start.*.command pre_stop.*.command'),
+  ...group(toBoolean, service, 'post_start.*.privileged pre_stop.*.privileged'),
   ...group(keyed(null), service, 'networks models'),
   [`${service}depends_on`]: keyed(started),
   [`${service}env_file.*`]: named('path', { required: true }),

@@ -155,6 +155,15 @@ export interface HealthCheckModel {
   readonly disable?: boolean
 }
 
+/** An entry of `post_start`, `pre_stop` or `pre_start`. */
+export interface HookModel {
+  readonly command?: readonly string[] | null
+  readonly user?: string
+  readonly privileged?: boolean
+  readonly working_dir?: string
+  readonly environment?: Readonly<Record<string, string | null>>
+}
+
 /** A service's `build` section, in Compose's long syntax. */
 export interface BuildModel {
   /** Added by Skep: the directory against which the build's relative paths are resolved. */
@@ -224,6 +233,8 @@ export interface ServiceModel {
   readonly isolation?: string
   readonly stop_signal?: string
   readonly stop_grace_period?: string
+  readonly post_start?: readonly HookModel[]
+  readonly pre_stop?: readonly HookModel[]
   readonly healthcheck?: HealthCheckModel
   readonly logging?: { readonly driver?: string; readonly options?: Environment }
   readonly credential_spec?: { readonly config?: string; readonly file?: string; readonly registry?: string }

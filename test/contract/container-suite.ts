@@ -23,6 +23,7 @@ import { eventually } from '../lib/eventually.js'
 import { openReadyEngine } from '../lib/engines/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
+import { hookTests } from './hook-tests.js'
 import { removeDirectory } from '../lib/hosts/remove-directory.js'
 
 const never = new AbortController().signal
@@ -290,6 +291,8 @@ export function containerSuite(
       assert.equal(ipc.text.trim(), readlinkSync('/proc/self/ns/ipc'))
       await ipc.controller.remove(never)
     })
+
+    hookTests(() => executor)
 
     if (capabilities.createsBindSources !== true)
       it('are refused if a bind source does not exist', async () => {

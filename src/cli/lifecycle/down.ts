@@ -29,6 +29,7 @@ import { sortDependentsFirst } from './order.js'
 import { loadActiveProject, orphansOption, select } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
+import { watchStopHooks } from './stop-hooks.js'
 import { connect } from '../target.js'
 import { formatRelativeTime } from '../times.js'
 import { readStates } from '../status/states.js'
@@ -137,7 +138,14 @@ async function remove(
 
   for (const { kind, name: id, removal } of await sortDependentsFirst(api, toRemove)) {
     console.log(`Waiting for the containers of ${id} to stop.`)
+    const listHookFailures = await watchStopHooks(api, [{ kind, name: id }])
     await stopFirst(api, { kind, name: id }, timeout)
+    // As in Compose, a failed hook prevents the removal. The hook may have had to save the data.
+    const failures = await listHookFailures()
+    if (failures.length > 0)
+      throw new Error(
+        `${failures.join('\n')}\n${id} is stopped, but not removed. To remove it, repeat the command`,
+      )
     try {
       if (kind === 'service') await call(api, 'DELETE /services/{id}', { id })
       else await removeStack(api, id, volumes, removal)

@@ -10,6 +10,7 @@ import { expandToServices, type StackOrService } from '../names/index.js'
 import { readStates } from '../status/states.js'
 import { sortDependentsFirst } from './order.js'
 import { select } from './select.js'
+import { watchStopHooks } from './stop-hooks.js'
 import { connect } from '../target.js'
 
 function newCommand(action: ServiceAction, summary: string, description: string) {
@@ -36,6 +37,8 @@ Without a name, takes this directory's Compose project. Waits for the services, 
         return applyEditedFiles(api, names, subjects, action === 'restart')
       }
 
+      const listHookFailures = detach || action === 'start' ? undefined : await watchStopHooks(api, subjects)
+
       // Apply edited files first: their update replaces the tasks, so the restart need not replace them again. With
       // `--timeout`, apply them last, because the update would stop the containers without that grace period.
       let isApplied = stopSeconds === undefined ? await applyFiles() : undefined
@@ -43,6 +46,10 @@ Without a name, takes this directory's Compose project. Waits for the services, 
       isApplied ??= await applyFiles()
 
       if (!detach) process.exitCode = await followReplicas(api, changed)
+      for (const failure of (await listHookFailures?.()) ?? []) {
+        console.error(`! ${failure}`)
+        process.exitCode ||= exitCodes.failed
+      }
       // People often restart in order to apply a file, so an unapplied one is a failure. For a start, it is not.
       if (!isApplied && action === 'restart') process.exitCode ||= exitCodes.troubled
     })

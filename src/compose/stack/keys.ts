@@ -33,6 +33,7 @@ const deploy = `${service}deploy.`
 const reservations = `${deploy}resources.reservations.`
 const update = 'parallelism delay failure_action monitor max_failure_ratio order'
 const deviceRequest = 'capabilities count device_ids driver'
+const hook = 'command user privileged working_dir environment'
 const fileReference = 'source target uid gid mode'
 const source = 'name file environment external external.name labels template_driver'
 const containerReference = /^(service|container):/
@@ -67,6 +68,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     `${service}healthcheck.`,
     'disable interval retries test timeout start_period start_interval',
   ),
+  ...keys(honoured, service, 'post_start pre_stop'),
+  ...keys(honoured, `${service}post_start.*.`, hook),
+  ...keys(honoured, `${service}pre_stop.*.`, hook),
   ...keys(honoured, `${service}logging.`, 'driver options'),
   ...keys(honoured, `${service}networks.*.`, 'aliases driver_opts ipv4_address'),
   ...keys(honoured, `${service}ports.*.`, 'mode host_ip target published protocol'),
@@ -168,13 +172,6 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     'mac_address networks.*.mac_address networks.*.ipv6_address networks.*.link_local_ips',
   ),
   [`${service}networks.*.interface_name`]: refused('a swarm names the interfaces itself; remove it'),
-  ...keys(
-    refused(
-      "a swarm runs no hooks; move the command into the service's entrypoint, or into a service of its own",
-    ),
-    service,
-    'post_start pre_stop',
-  ),
   ...keys(
     refused('only Docker Compose can start this; run it as a service with an image, or outside the stack'),
     service,

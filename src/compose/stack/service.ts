@@ -24,6 +24,7 @@ import type {
 import { withFullSecretNames } from '../references.js'
 import { toNanos, toContainerSpec } from './container.js'
 import { mustComplete } from './dependencies.js'
+import { toHookLabels } from './hooks.js'
 import { undefinedIfEmpty, omitUndefined } from './present.js'
 
 /**
@@ -46,6 +47,7 @@ export function toServiceSpec(key: string, service: ServiceModel, model: Compose
     Name: `${model.name}_${key}`,
     Labels: {
       ...containerOptionLabels(service),
+      ...toHookLabels(service),
       ...withFullSecretNames(deploy.labels, model),
       [stackLabel]: model.name,
       [stackImageLabel]: service.image ?? '',

@@ -3,7 +3,9 @@
 // passwords.
 
 import { memoize } from '../../env/memoize.js'
+import { mapValues } from '../../env/own.js'
 import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
+import { isHookLabel, maskHookVariables } from '../../model/labels/hooks.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
 import type { Config, Meta, Service, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
@@ -161,7 +163,14 @@ export const restrictedView = memoize((user: User, view: View): View => {
     tasks: where(
       view.tasks,
       ({ serviceAnnotations }) => visibility.includes(serviceAnnotations.labels[stackLabel]),
-      (task) => ({ ...task, spec: redactTask(task.spec) }),
+      (task) => ({
+        ...task,
+        spec: redactTask(task.spec),
+        serviceAnnotations: {
+          ...task.serviceAnnotations,
+          labels: redactLabels(task.serviceAnnotations.labels),
+        },
+      }),
     ),
     users: where(view.users, ({ id }) => id === user.id),
     stacks: where(view.stacks, ({ id }) => visibility.includes(id)),
@@ -204,8 +213,13 @@ function filterTable<T extends Meta, I extends string>(
 }
 
 function redactService(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
-  return { ...spec, TaskTemplate: redactTask(spec.TaskTemplate ?? {}) }
+  const { Labels, TaskTemplate = {} } = spec
+  return { ...spec, ...(Labels && { Labels: redactLabels(Labels) }), TaskTemplate: redactTask(TaskTemplate) }
 }
+
+const redactLabels = memoize((labels: Readonly<Record<string, string>>) =>
+  mapValues(labels, (value, name) => (isHookLabel(name) ? maskHookVariables(value, hidden) : value)),
+)
 
 /** Hides the values that often are passwords: environment variables, and the options of drivers. */
 const redactTask = memoize(({ ContainerSpec: container, LogDriver, ...task }: TaskSpec): TaskSpec => {

@@ -6,6 +6,7 @@ import { isNamedAfter } from '../../model/access/access.js'
 import { backupLabel } from '../../model/backups/backups.js'
 import { networkOwner } from '../../model/labels/container-options.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
+import { hasPrivilegedHook } from '../../model/labels/hooks.js'
 import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
@@ -82,6 +83,10 @@ const ownCertificate: Rule<string> = (text, scope) => {
 
 const reachesHost = never('gives the container a part of the host')
 
+/** Allows hooks that can do no more than the container's own command, whose user a deployer chooses too. */
+const plainHooks: Rule<string> = (text, scope) =>
+  hasPrivilegedHook(text) ? never('has a privileged hook')(text, scope) : undefined
+
 /** Backup labels need a grant, because backups fill the swarm's shared bucket, and delay those of other stacks. */
 const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
 
@@ -147,6 +152,8 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.pid': reachesHost,
   'skep.pinned': free,
   'skep.placement.strategy': free,
+  'skep.post-start': long(plainHooks),
+  'skep.pre-stop': long(plainHooks),
   'skep.privileged': only('false'),
   'skep.project-paths': long(keptProjectPaths),
   'skep.publish-addr': long(free, 4096),

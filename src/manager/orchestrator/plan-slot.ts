@@ -6,6 +6,7 @@ import { fixedAddressLabel } from '../../model/networks/fixed-addresses.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import { createdClusterMs, type Node, type Release, type Task } from '../../model/objects.js'
 import { isHeldBack, getRelease } from '../../model/services/releases.js'
+import { hookLabels } from '../../model/labels/hooks.js'
 import { isSite } from '../../model/services/sites.js'
 import {
   endedByItself,
@@ -20,6 +21,7 @@ import {
   runsAsDesired,
   servesAsDesired,
   standsBy,
+  preStopTimeoutSeconds,
   stopTimeoutSeconds,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -387,7 +389,9 @@ function stopTimeoutMs(task: Task): number {
   // A service behind the HTTP proxy gets one grace period to finish its open requests, and another after its stop
   // signal.
   const periods = isSite(task.serviceAnnotations.labels) ? 2 : 1
-  return Math.max(oldTaskTimeoutMs, periods * graceMs + stopMarginMs)
+  const hooksMs =
+    hookLabels.pre_stop in task.serviceAnnotations.labels ? 1000 * preStopTimeoutSeconds(task) : 0
+  return Math.max(oldTaskTimeoutMs, periods * graceMs + hooksMs + stopMarginMs)
 }
 
 function remainingMs(atMs: number | undefined, nowMs: number): number {

@@ -15,6 +15,7 @@ import {
 import { affinityTerms } from './affinity.js'
 import * as option from './container-options.js'
 import { fixedAddresses } from './fixed-addresses.js'
+import { hooks } from './hooks.js'
 import { httpsUrl, redirectedNames, routes, secretName, fraction, subnets, tls } from './http.js'
 import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
@@ -252,6 +253,18 @@ export const labelTable = {
     ...replacingTasks,
     value: oneOf('discover'),
     doc: '[The mounted Docker socket serves only what Traefik and Prometheus need](socket.md#a-safe-socket-for-traefik-and-prometheus)',
+  },
+  'skep.post-start': {
+    ...replacingTasks,
+    since: 2,
+    value: hooks,
+    doc: '[Commands that run in each container after its start](hooks.md#with-the-docker-cli)',
+  },
+  'skep.pre-stop': {
+    ...replacingTasks,
+    since: 2,
+    value: hooks,
+    doc: '[Commands that run in each container before its stop](hooks.md#with-the-docker-cli)',
   },
   'skep.confined': {
     ...forWorkers,

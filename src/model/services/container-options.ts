@@ -2,6 +2,7 @@ import { getCluster, type ClusterView } from '../cluster/cluster-of.js'
 import { SwarmError } from '../errors.js'
 import { fieldGroup } from '../field-group.js'
 import { optionNames, type ContainerOptions } from '../labels/container-options.js'
+import { hasPrivilegedHook, hookLabels } from '../labels/hooks.js'
 import { readLabel } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
 import { argv, quoteCommand } from '../text/shell.js'
@@ -42,6 +43,8 @@ export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: 
     // A label such as `skep.privileged=false` enables nothing, so it is always allowed.
     if (Object.keys(parseContainerOptions({ [name]: value })).length > 0) refused.push(option)
   }
+  const hookLabel = allowed.includes('privileged') ? undefined : findNewPrivilegedHook(spec, before)
+  if (hookLabel !== undefined) refused.push('privileged')
   if (refused.length === 0) return
 
   // The command keeps the options that are allowed now, and adds all that this service lacks.
@@ -50,10 +53,20 @@ export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: 
     'skep label',
     `skep.allow=${needed.length === optionNames.length ? 'all' : needed.join()}`,
   )
-  const label = `skep.${refused[0]}`
+  const label = hookLabel ?? `skep.${refused[0]}`
+  // A hook's label may contain passwords.
+  const setting = hookLabel ? `a privileged hook in label ${label}` : `label ${label}=${spec.Labels?.[label]}`
   throw new SwarmError(
     'PermissionDenied',
-    `label ${label}=${spec.Labels?.[label]} is not allowed in this swarm: leave it out, or allow it with ${quoteCommand(command)}`,
+    `${setting} is not allowed in this swarm: leave it out, or allow it with ${quoteCommand(command)}`,
     { details: { field: `Labels[${label}]` } },
   )
+}
+
+/** Returns the name of a label that has changed, and has a privileged hook. */
+function findNewPrivilegedHook({ Labels }: ServiceSpec, before: ServiceSpec | undefined): string | undefined {
+  return Object.values(hookLabels).find((name) => {
+    const value = Labels?.[name]
+    return value !== undefined && value !== before?.Labels?.[name] && hasPrivilegedHook(value)
+  })
 }

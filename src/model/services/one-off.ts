@@ -43,6 +43,7 @@ const inheritedLabels = new Set([
     'image',
     'network-mode',
     'pinned',
+    'post-start',
     'scratch',
     'volume-copies',
   ].map((name) => `skep.${name}`),

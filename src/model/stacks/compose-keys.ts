@@ -28,6 +28,8 @@ const composeKeys = new Map(
     'Labels[skep.ipc]': 'ipc',
     'Labels[skep.network-mode]': 'network_mode',
     'Labels[skep.pid]': 'pid',
+    'Labels[skep.post-start]': 'post_start',
+    'Labels[skep.pre-stop]': 'pre_stop',
     'Labels[skep.privileged]': 'privileged',
     'Labels[skep.runtime]': 'runtime',
     'Labels[skep.security-opt]': 'security_opt',

@@ -205,3 +205,9 @@ export function stopTimeoutSeconds(task: Pick<Task, 'spec' | 'requested'>): numb
   const graceNs = task.spec.ContainerSpec?.StopGracePeriod
   return graceNs === undefined ? defaultStopSeconds : Math.ceil(graceNs / 1e9)
 }
+
+/** Returns how long a task's `pre_stop` hooks may take together. Its grace period begins afterwards. */
+export function preStopTimeoutSeconds(task: Pick<Task, 'spec' | 'requested'>): number {
+  // A short grace period is meant for a program that ignores its stop signal. Compose does not apply it to hooks.
+  return Math.max(defaultStopSeconds, stopTimeoutSeconds(task))
+}

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { listDeployments } from '../../manager/policy/deployments.js'
+import { hookLabels, maskHookVariables } from '../../model/labels/hooks.js'
 import { hidden } from '../../model/access/visibility.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -105,6 +106,8 @@ function listLeaves(value: unknown, path = ''): readonly (readonly [string, Leaf
   if (value === undefined || value === null) return []
   if (path.endsWith('.Env') && Array.isArray(value))
     return value.map((text: string) => [`${path}[${text.split('=')[0]}]`, { compared: text, shown: hidden }])
+  if (typeof value === 'string' && Object.values(hookLabels).some((name) => path === `Labels[${name}]`))
+    return [[path, { compared: value, shown: maskHookVariables(value, hidden) }]]
   // Map keys go in brackets, because users choose them and they may contain dots.
   const isMap = /(Labels|Options|Sysctls)$/.test(path)
   const isScalarOrList = typeof value !== 'object' || Array.isArray(value)

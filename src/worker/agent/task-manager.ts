@@ -488,9 +488,11 @@ export class TaskManager {
     const container = await this.#inspectContainer()
     const ports = isRunning ? await this.#inspectPorts() : undefined
     const data = state > TaskState.Running ? await this.#data?.finish(this.#status) : undefined
+    const hookError = state === TaskState.Shutdown ? this.#controller?.preStopError : undefined
     this.#record({
       state,
       message,
+      ...(hookError && { err: hookError.message, failure: 'hook' }),
       ...(data && { data }),
       ...(container === undefined ? {} : { container }),
       ...(ports === undefined ? {} : { ports }),

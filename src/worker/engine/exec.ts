@@ -13,6 +13,16 @@ export interface CommandOptions {
   readonly onOutput?: (text: string) => void
   /** The same for standard error. */
   readonly onError?: (text: string) => void
+  /** Gets the ID for `awaitExec`, once the command has started. */
+  readonly onStart?: (execId: string) => Promise<void>
+}
+
+interface ExecProcess {
+  readonly Cmd: readonly string[]
+  readonly Env?: readonly string[]
+  readonly User?: string
+  readonly WorkingDir?: string
+  readonly Privileged?: boolean
 }
 
 const execPollMs = 20
@@ -32,8 +42,8 @@ export async function execInContainer(
   env: Env,
   api: EngineApi,
   containerId: string,
-  process: { readonly Cmd: readonly string[]; readonly Env?: readonly string[] },
-  { signal, onOutput, onError }: CommandOptions,
+  process: ExecProcess,
+  { signal, onOutput, onError, onStart }: CommandOptions,
 ): Promise<number> {
   const json = { ...process, AttachStdout: true, AttachStderr: true }
   const { Id } = await api.read(createdShape, 'POST', `/containers/${containerId}/exec`, { json, signal })
@@ -41,6 +51,7 @@ export async function execInContainer(
     json: { Detach: false, Tty: false },
     signal,
   })
+  await onStart?.(Id)
   const budget = new Budget(env, outputBytes)
   const stdout = new StringDecoder()
   const stderr = new StringDecoder()
@@ -52,9 +63,23 @@ export async function execInContainer(
     }
     if (budget.waitMs > 0) await sleep(env, budget.waitMs, signal)
   }
+  return awaitExec(env, api, Id, signal)
+}
+
+/**
+ * Polls until a command has ended, and resolves with its exit code.
+ * @throws {SwarmError} NotFound if the engine has forgotten the command, which it does some minutes after the end.
+ */
+export async function awaitExec(
+  env: Env,
+  api: EngineApi,
+  execId: string,
+  signal: AbortSignal,
+  pollMs = execPollMs,
+): Promise<number> {
   for (;;) {
-    const { Running, ExitCode } = await api.read(execShape, 'GET', `/exec/${Id}/json`, { signal })
+    const { Running, ExitCode } = await api.read(execShape, 'GET', `/exec/${execId}/json`, { signal })
     if (!Running) return typeof ExitCode === 'number' ? ExitCode : -1
-    await sleep(env, execPollMs, signal)
+    await sleep(env, pollMs, signal)
   }
 }

@@ -175,7 +175,8 @@ export interface Controller {
    */
   prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void>
   /**
-   * Starts the container. Resolves when it is running and, if it has a health check, healthy.
+   * Starts the container, and runs its `post_start` hooks. Resolves when it is running and, if it has a health check,
+   * healthy.
    * @param onStarted called when only the health check is left to wait for.
    * @param onProgress gets a message for the task's status now and then while that check fails.
    */
@@ -222,8 +223,10 @@ export interface Controller {
    * is removed. Also resolves after a restart of the engine or host, which has probably ended that client too.
    */
   waitWhileStopped?(signal: AbortSignal): Promise<void>
-  /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
+  /** Runs the `pre_stop` hooks, and stops the container with its stop signal and grace period. */
   shutdown(signal: AbortSignal): Promise<void>
+  /** Set if a `pre_stop` hook has failed or timed out. That does not keep `shutdown` from stopping the container. */
+  readonly preStopError?: TaskError | undefined
   /** Deletes the secrets and configs of an ended task, and frees its fixed address. Its container stays, for its logs. */
   removeFiles?(): Promise<void>
   /**

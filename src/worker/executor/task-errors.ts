@@ -84,6 +84,12 @@ export function notHealthyYet(lastCheck = ''): TaskError {
   })
 }
 
+/** @param output what the hook has printed, or why it could not run. */
+export function hookError(text: string, output = ''): TaskError {
+  const end = shortenOutput(output)
+  return new TaskError(end === '' ? text : `${text}: ${end}`, { failure: 'hook' })
+}
+
 export function startError(text: string, options: { cause?: unknown; temporary?: boolean } = {}): TaskError {
   return new TaskError(`${startFailedText}: ${text}`, { ...options, failure: 'start' })
 }

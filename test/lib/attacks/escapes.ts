@@ -92,6 +92,7 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     'a fixed address': label('skep.ip', 'shop_default=10.0.1.9'),
     'a GPU': label('skep.gpus', 'all'),
     privileged: label('skep.privileged', 'true'),
+    'a privileged hook': label('skep.post-start', '[{"command":["true"],"privileged":true}]'),
     "the host's processes": label('skep.pid', 'host'),
     "the host's IPC": label('skep.ipc', 'host'),
     'a security option': label('skep.security-opt', 'seccomp=unconfined'),

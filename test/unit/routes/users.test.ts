@@ -74,6 +74,16 @@ test("a viewer does not see the options of a secret's driver", async (t) => {
   assert.match((await app.inject('/secrets')).body, /"token":"\(hidden\)"/)
 })
 
+test("a viewer does not see the variables of a service's hooks", async (t) => {
+  const { app, store } = await userApp(t, 'view')
+  const hooks = JSON.stringify([{ command: ['flush'], environment: { KEY: 'hunter2' } }])
+  const spec = { Name: 'shop_web', Labels: { [stackLabel]: 'shop', 'skep.pre-stop': hooks } }
+  await store.update((tx) => tx.create('services', { id: 'web', spec, specVersion: 1 }))
+  const { body } = await app.inject('/services')
+  assert.match(body, /flush/)
+  assert.doesNotMatch(body, /hunter2/)
+})
+
 test("a later refusal does not replace an earlier one's address, and a flood stays in its stack's log", async (t) => {
   const { app, callers, records } = await userApp(t)
   await app.inject('/swarm')

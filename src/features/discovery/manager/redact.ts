@@ -1,3 +1,4 @@
+import { isHookLabel } from '../../../model/labels/hooks.js'
 import type { Endpoint, Meta } from '../../../model/objects.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -44,7 +45,8 @@ export const redact: {
     ...meta(service),
     specVersion: service.specVersion,
     spec: {
-      ...pick(spec, 'Name', 'Labels'),
+      Name: spec.Name,
+      ...(spec.Labels && { Labels: withoutHooks(spec.Labels) }),
       TaskTemplate: taskSpec(spec.TaskTemplate ?? {}),
       Mode: mode(spec.Mode),
       ...(spec.EndpointSpec && { EndpointSpec: endpointSpec(spec.EndpointSpec) }),
@@ -90,6 +92,11 @@ const meta = (object: Meta): Meta => pick(object, 'id', 'version', 'createdAtMs'
 
 const port = (config: PortConfig): PortConfig =>
   pick(config, 'Name', 'Protocol', 'TargetPort', 'PublishedPort', 'PublishMode')
+
+/** Hooks have commands and variables, which stay hidden as those of the container do. */
+function withoutHooks(labels: Readonly<Record<string, string>>) {
+  return Object.fromEntries(Object.entries(labels).filter(([name]) => !isHookLabel(name)))
+}
 
 function taskSpec({ ContainerSpec: spec = {} }: TaskSpec, hasLabels = true): TaskSpec {
   return { ContainerSpec: { ...pick(spec, 'Image', 'Hostname'), ...(hasLabels && pick(spec, 'Labels')) } }

@@ -3,17 +3,24 @@ import { mayComplete } from '../../../model/stacks/compose-service.js'
 import type { ContainerInspect, ImageInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
-import { anySignal } from '../../../env/any-signal.js'
+import { anySignal, withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { ownTurn } from '../../../env/turns.js'
 import { apiLabel, listDevicePath, usesDiscovery } from '../../../model/services/discovery.js'
+import { oneOffLabel } from '../../../model/services/one-off.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { anonymousVolumesAmong } from '../../../model/volumes/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
 import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { receivesTraffic, isDesired, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
+import {
+  receivesTraffic,
+  isDesired,
+  preStopTimeoutSeconds,
+  stopTimeoutSeconds,
+} from '../../../model/tasks/task-predicates.js'
 import {
   buildContainerConfig,
   requireContainerSpec,
@@ -34,6 +41,7 @@ import {
   DestroyedError,
   exitError,
   formatFailingCheck,
+  hookError,
   interruptedText,
   formatLastCheck,
   noSuchImage,
@@ -55,6 +63,7 @@ import { passesEarly, untilFirstCheckMs, type EarlyCheck } from './early-check.j
 import { isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
 import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
+import { HookRunner } from './hooks.js'
 import type { ImageCache } from './image-cache.js'
 import type { Images } from './images.js'
 import { ranBeforeBoot, wasInterrupted, type HostLife } from './interruptions.js'
@@ -92,6 +101,7 @@ export interface ControllerHost {
 
 /** How long to wait after a container's exit to see whether `docker restart` starts it again. */
 const restartGapMs = 100
+const hookExitLagMs = 500
 const removalRetryMs = 100
 const conflictRetryMs = 100
 const conflictAttempts = 50
@@ -108,6 +118,9 @@ export class DockerController implements Controller {
   readonly #networkOwner: NetworkOwner | undefined
   /** Set if the task runs an HTTP proxy. */
   readonly proxy: ProxyLink | undefined
+  readonly #postStart: HookRunner | undefined
+  readonly #preStop: HookRunner | undefined
+  preStopError: TaskError | undefined
   #proxyVersion: string | undefined
   #mainPort: number | undefined
   #startedAtMs: number | undefined
@@ -133,6 +146,8 @@ export class DockerController implements Controller {
     this.#dependencies = dependencies
     const ownerId = task.assignment?.networkOwnerId
     this.#networkOwner = ownerId === undefined ? undefined : new NetworkOwner(host, ownerId)
+    this.#postStart = HookRunner.create(host, task, 'post_start')
+    this.#preStop = HookRunner.create(host, task, 'pre_stop')
     this.proxy = dependencies.linkProxy?.({
       api: host.api,
       taskDirectory: () => host.files.createDirectory(task.id),
@@ -322,10 +337,10 @@ export class DockerController implements Controller {
     if (container === undefined && this.#unstartedId !== undefined) await this.prepare(signal)
     container ??= await this.#engineStep(signal, () => this.#mustInspect(signal))
     this.#unstartedId = undefined
-    if (isCreated(container)) {
-      await this.#startCreated(container, signal)
-      if (hasHealthCheck(container)) onStarted?.(this.#toStatus(container))
-    }
+    if (isCreated(container)) await this.#startCreated(container, signal)
+    // As in Compose, the services that depend on this one wait for its hooks.
+    await this.#runPostStart(container.Id, signal, onProgress)
+    if (isCreated(container) && hasHealthCheck(container)) onStarted?.(this.#toStatus(container))
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
     const started = await this.#waitUntilStarted(container.Id, signal, onProgress)
     if (this.#lacksSandbox(started)) {
@@ -348,6 +363,30 @@ export class DockerController implements Controller {
     // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
     await this.#reportEnd(started, signal)
+  }
+
+  /** @throws {TaskError} if a hook fails. The container has ended by then. */
+  async #runPostStart(
+    id: string,
+    signal: AbortSignal,
+    onProgress?: (message: string) => void,
+  ): Promise<void> {
+    const hooks = this.#postStart
+    if (hooks === undefined) return
+    const error = await this.#engineStep(signal, () => hooks.run(id, signal, onProgress))
+    if (error === undefined) return onProgress?.('starting')
+    if (await this.#endsWithHook(signal)) return
+    // Compose lets the command of `run` finish, which may be a migration.
+    if (oneOffLabel in this.#task.serviceAnnotations.labels) await this.#watch.until(signal, hasEnded, id)
+    await this.shutdown(signal)
+    throw error
+  }
+
+  /** Whether a hook has failed only because its container has ended. The engine may report the hook's end first. */
+  async #endsWithHook(signal: AbortSignal): Promise<boolean> {
+    await sleep(this.#host.env, hookExitLagMs, signal)
+    const container = await this.#engineStep(signal, () => this.#inspect(signal))
+    return container === undefined || hasEnded(container)
   }
 
   /** Waits until the container has ended, or runs and its health is no longer `starting`. */
@@ -670,9 +709,30 @@ export class DockerController implements Controller {
       const container = await this.#inspect(signal)
       if (container === undefined) return undefined
       const { Running, Status } = container.State
+      if (Running) this.preStopError ??= await this.#runPreStop(container.Id, signal)
       if (Running || Status === 'restarting') await this.#stop(container.Id, signal)
       return container.Id
     })
+  }
+
+  /** Runs the `pre_stop` hooks within their time limit. @returns why they have not succeeded. */
+  async #runPreStop(id: string, signal: AbortSignal): Promise<TaskError | undefined> {
+    const { env } = this.#host
+    const hooks = this.#preStop
+    if (hooks === undefined) return undefined
+    const seconds = preStopTimeoutSeconds(this.#task)
+    const error = await withDeadline(env, 1000 * seconds, async (deadline) => {
+      try {
+        return await withAnySignal([signal, deadline], (either) => hooks.run(id, either))
+      } catch (cause) {
+        if (signal.aborted || !deadline.aborted) throw cause
+        return hookError(`pre_stop did not end within ${seconds}s: to allow more, raise stop_grace_period`)
+      }
+    })
+    // A hook such as `redis-cli shutdown` ends the container, and so itself.
+    if (error === undefined || (await this.#endsWithHook(signal))) return undefined
+    env.log.warn({ task: this.#task.id }, 'a pre_stop hook has failed; stopping the container anyway')
+    return error
   }
 
   async #stop(id: string, signal: AbortSignal): Promise<void> {

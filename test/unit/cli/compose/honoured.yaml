@@ -20,6 +20,8 @@ services:
     read_only: true
     isolation: process
     stop_signal: SIGINT
+    post_start: [{ command: a, user: me, privileged: true, working_dir: /a, environment: [A=1] }]
+    pre_stop: [{ command: a, user: me, privileged: true, working_dir: /a, environment: [A=1] }]
     stop_grace_period: 1s
     cap_add: [NET_ADMIN]
     cap_drop: [CHOWN]

@@ -60,7 +60,7 @@ async function setUp() {
   }
   const spec = {
     Name: 'web',
-    Labels: { rule: 'shop' },
+    Labels: { rule: 'shop', 'skep.pre-stop': `[{"command":["${hidden}"]}]` },
     TaskTemplate,
     Mode: { Replicated: { Replicas: 1 } },
     EndpointSpec: { Mode: 'vip', Ports: ports },

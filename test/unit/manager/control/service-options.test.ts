@@ -35,6 +35,20 @@ test('by default, services can use all options except privileges; the swarm can 
   )
 })
 
+test('a privileged hook needs the same permission as a privileged container', async () => {
+  const create = async (allow: string, isPrivileged: boolean) => {
+    const Labels = { 'skep.pre-stop': JSON.stringify([{ command: ['sync'], privileged: isPrivileged }]) }
+    return (await inSwarm(allow)).control.createService({ spec: aSpec({ Labels }) })
+  }
+  await create('none', false)
+  await create('privileged', true)
+  await assertFails(
+    create('devices', true),
+    'PermissionDenied',
+    `a privileged hook in ${refusal('skep.pre-stop', 'devices,privileged')}`,
+  )
+})
+
 test('after a stricter setting of the swarm, services keep their options but cannot add any', async () => {
   const fixture = await inSwarm('all')
   const service = await fixture.addService(aSpec({ Labels: privileged }))
