@@ -155,8 +155,10 @@ export interface HealthCheckModel {
   readonly disable?: boolean
 }
 
-/** An entry of `post_start`, `pre_stop` or `pre_start`. */
+/** An entry of `pre_start`, `post_start` or `pre_stop`. */
 export interface HookModel {
+  /** Only in `pre_start`. */
+  readonly image?: string
   readonly command?: readonly string[] | null
   readonly user?: string
   readonly privileged?: boolean
@@ -233,6 +235,7 @@ export interface ServiceModel {
   readonly isolation?: string
   readonly stop_signal?: string
   readonly stop_grace_period?: string
+  readonly pre_start?: readonly HookModel[]
   readonly post_start?: readonly HookModel[]
   readonly pre_stop?: readonly HookModel[]
   readonly healthcheck?: HealthCheckModel

@@ -1,15 +1,15 @@
 // When the swarm refuses a spec, this finds the key of the Compose model that caused it.
 import { SwarmError, type ErrorDetails } from '../model/errors.js'
 import type { Project } from './project.js'
-import { toServiceName } from './stack/adapt/swarm-names.js'
+import { toServiceNames } from './stack/adapt/swarm-names.js'
 import { findComposeKey } from '../model/stacks/compose-keys.js'
 
 /** The section and key of each object of a model, by its kind and name in the swarm, as in `service shop_web`. */
 export type ObjectPaths = ReadonlyMap<string, readonly [section: string, key: string]>
 
 export function objectPaths(model: Project['model']): ObjectPaths {
-  const services = Object.keys(model.services).map(
-    (key) => [`service ${toServiceName(model.name, key)}`, ['services', key]] as const,
+  const services = Object.entries(model.services).flatMap(([key, service]) =>
+    toServiceNames(model.name, key, service).map((name) => [`service ${name}`, ['services', key]] as const),
   )
   const others = (['network', 'secret', 'config'] as const).flatMap((kind) =>
     Object.entries(model[`${kind}s`]).map(

@@ -6,7 +6,7 @@ import { findMountAt, mountName, type DataNode } from '../model/volumes/service-
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'
-import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
+import { toServiceNames } from '../compose/stack/adapt/swarm-names.js'
 import { withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { sharesNetwork, toComposeService, withStartFirst } from '../compose/stack/update-order.js'
@@ -89,8 +89,8 @@ export function buildStack(
     sharesNetwork(spec, all) ? spec : withStartFirst(spec, written.dependencies),
   )
   const hasName = (specs: readonly ServiceSpec[], name: string) => specs.some(({ Name }) => Name === name)
-  const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
-    toServiceName(model.name, key),
+  const declared = Object.entries({ ...model.services, ...inactive }).flatMap(([key, service]) =>
+    toServiceNames(model.name, key, service),
   )
   return {
     ...written,

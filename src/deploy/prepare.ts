@@ -2,6 +2,7 @@ import type { Stack } from '../compose/stack/stack.js'
 import { readContext, type Preparation } from './context.js'
 import { buildStack, applyEdit, createFirstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
+import { addPreStartJobs } from './pre-start.js'
 import * as stack from './stack-steps.js'
 
 /** The steps that prepare a stack. None changes a service. DESIGN.md gives the reasons for their order. */
@@ -22,6 +23,7 @@ const steps: readonly DeployStep[] = [
   images.uploadBuilds,
   images.keepImageVolumes,
   stack.tieByData,
+  addPreStartJobs,
   images.storeBuilds,
 ]
 

@@ -1,12 +1,14 @@
 // Helps a deployment step that refuses a service to point to the right line of the Compose file.
 import type { ComposeError } from '../compose/positions.js'
-import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
+import { toServiceNames } from '../compose/stack/adapt/swarm-names.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import type { Project } from '../compose/project.js'
 
-/** Returns the key under which the Compose file has the service with this name in the swarm. */
-export function keyOfService(name: string | undefined, model: Project['model']): string | undefined {
-  return Object.keys(model.services).find((key) => toServiceName(model.name, key) === name)
+/** Returns the key under which the Compose file has the service with this name in the swarm, or its hook. */
+export function keyOfService(name = '', model: Project['model']): string | undefined {
+  return Object.keys(model.services).find((key) =>
+    toServiceNames(model.name, key, model.services[key]).includes(name),
+  )
 }
 
 /** Returns an error with the position of a service's `image`. */

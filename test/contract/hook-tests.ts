@@ -21,7 +21,11 @@ async function readLog(controller: Controller): Promise<string> {
 
 /** Tests `post_start` and `pre_stop` on a real engine. */
 export function hookTests(getExecutor: () => DockerExecutor): void {
-  async function prepare(t: TestContext, labels: Readonly<Record<string, readonly ServiceHook[]>>, script = server) {
+  async function prepare(
+    t: TestContext,
+    labels: Readonly<Record<string, readonly ServiceHook[]>>,
+    script = server,
+  ) {
     const texts = Object.entries(labels).map(([name, hooks]) => [name, JSON.stringify(hooks)] as const)
     const spec = { Image: image, Command: ['sh', '-c', script], Env: ['A=service', 'B=service'] }
     const task = aTask(spec, { labels: Object.fromEntries(texts) })
@@ -56,6 +60,15 @@ export function hookTests(getExecutor: () => DockerExecutor): void {
     await controller.shutdown(never)
     assert.equal(await readLog(controller), 'up\nfirst 0\n7 /tmp service own\nlast\n')
     assert.equal(controller.preStopError, undefined)
+  })
+
+  it('give a privileged hook more capabilities', async (t) => {
+    const hook = sh(`grep CapEff /proc/self/status >> ${log}`)
+    const { controller } = await prepare(t, { 'skep.post-start': [hook, { ...hook, privileged: true }] })
+    await start(controller)
+    await controller.shutdown(never)
+    const [, plain = '', privileged = ''] = (await readLog(controller)).split('\n')
+    assert.ok(privileged > plain, `${plain}, ${privileged}`)
   })
 
   it('stop and fail if a post_start hook fails', async (t) => {

@@ -7,6 +7,7 @@ import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { describeLastBackup } from '../../model/backups/backup-text.js'
 import { hasReason } from '../../model/errors.js'
 import { listDataTargets } from '../../model/volumes/service-data.js'
+import { isPreStartJob } from '../../model/stacks/pre-start.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { formatBytes } from '../../model/text/units.js'
 import { call, type Api } from '../../routes/call.js'
@@ -26,7 +27,7 @@ import { removeImages } from '../project/images.js'
 import { formatTable } from '../table.js'
 import { formatEffectLines } from '../deploy/text.js'
 import { sortDependentsFirst } from './order.js'
-import { loadActiveProject, orphansOption, select } from './select.js'
+import { loadActiveProject, orphansOption, select, withPreStartJobs } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { watchStopHooks } from './stop-hooks.js'
@@ -72,7 +73,8 @@ terminal, only a full name needs --yes.`,
     const model = rmi && areInComposeFile(names) ? loadActiveProject(names)?.model : undefined
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
-    const subjects = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
+    const selected = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
+    const subjects = await withPreStartJobs(api, selected)
     // Compose never asks. So without a terminal, `--yes` is needed only if a name is not a service of the Compose file.
     const isScript = !process.stdin.isTTY && areInComposeFile(names)
     const consent = (question: string) => !yes && !isScript && confirm(question)
@@ -103,9 +105,10 @@ export const rmCommand = new Command('rm')
     const services = await expandToServices(api, await select(api, names))
     const states = await readStates(api, services)
     const ended = states.filter(({ state }) => stop || state === 'stopped' || state === 'complete')
-    const subjects = services
-      .filter(({ id }) => ended.some(({ serviceId }) => serviceId === id))
+    const selected = services
+      .filter(({ id, spec }) => !isPreStartJob(spec) && ended.some(({ serviceId }) => serviceId === id))
       .map(({ name }) => asService(name))
+    const subjects = await withPreStartJobs(api, selected)
     const chosen = volumes ? await findComposeVolumes(api, names, subjects, 'anonymous') : undefined
     const consent = (question: string) => !force && confirm(question, '--force')
     if (chosen === undefined) await remove(api, subjects, { dryRun, consent, volumes })

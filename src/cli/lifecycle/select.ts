@@ -1,9 +1,12 @@
 // Decides which stacks and services a command such as `skep stop` or `skep down` acts on. As in Compose, an "orphan" is
 // a deployed service of the stack that the Compose file no longer lists.
 import { Option } from 'commander'
+import type { ServiceModel } from '../../compose/model.js'
 import type { Project } from '../../compose/project.js'
-import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceNames } from '../../compose/stack/adapt/swarm-names.js'
 import { errorText } from '../../model/errors.js'
+import { preStartHashLabel } from '../../model/stacks/container-names.js'
+import { preStartLabel } from '../../model/stacks/pre-start.js'
 import type { Api } from '../../routes/call.js'
 import { locateHere, NoComposeFile } from '../compose/locate.js'
 import { loadProject, removesOrphans } from '../compose/project.js'
@@ -12,6 +15,7 @@ import {
   NotDeployed,
   expandToServices,
   getCurrentStack,
+  listServices,
   type StackOrService,
 } from '../names/index.js'
 
@@ -41,6 +45,23 @@ export async function select(
   return [...unique.values()]
 }
 
+/** Adds the jobs of the services' `pre_start` hooks, which are removed with them. */
+export async function withPreStartJobs(api: Api, subjects: readonly StackOrService[]) {
+  const services = await expandToServices(
+    api,
+    subjects.filter(({ kind }) => kind === 'service'),
+  )
+  const withHooks = services.filter(
+    ({ spec }) => spec.TaskTemplate?.ContainerSpec?.Labels?.[preStartHashLabel],
+  )
+  const result = [...subjects]
+  for (const { name } of withHooks) {
+    for (const job of await listServices(api, { label: [`${preStartLabel}=${name}`] }))
+      if (!result.some((other) => other.name === job.name)) result.push({ kind: 'service', name: job.name })
+  }
+  return result
+}
+
 async function listDeployedServices(api: Api, project: Project) {
   const deployed = await expandToServices(api, [{ kind: 'stack', name: project.model.name }])
   return deployed.map(
@@ -50,9 +71,10 @@ async function listDeployedServices(api: Api, project: Project) {
 
 /** Says whether the Compose file has a service in an active profile, in an inactive one, or not at all. */
 function classifyService(name: string, { model, inactive }: Project): 'active' | 'inactive' | 'orphan' {
-  const isThisService = (key: string) => toServiceName(model.name, key) === name
-  if (Object.keys(model.services).some(isThisService)) return 'active'
-  if (Object.keys(inactive).some(isThisService)) return 'inactive'
+  const isThisService = ([key, service]: [string, ServiceModel]) =>
+    toServiceNames(model.name, key, service).includes(name)
+  if (Object.entries(model.services).some(isThisService)) return 'active'
+  if (Object.entries(inactive).some(isThisService)) return 'inactive'
   return 'orphan'
 }
 

@@ -77,7 +77,7 @@ function toDnsConfig(service: ServiceModel) {
   })
 }
 
-function addDefaultTag(image: string): string {
+export function addDefaultTag(image: string): string {
   const reference = parseImageReference(image)
   if (reference === undefined) throw new Error(`invalid image ${JSON.stringify(image)}`)
   return reference.tag === undefined && reference.digest === undefined ? `${image}:latest` : image

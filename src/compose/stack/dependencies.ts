@@ -1,6 +1,7 @@
 import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ServiceSpec } from '../../model/spec/service-spec.js'
 import type { ComposeModel } from '../model.js'
+import { toPreStartNames } from './adapt/swarm-names.js'
 
 const conditions: Readonly<Record<string, Dependency['condition']>> = {
   service_healthy: 'healthy',
@@ -21,6 +22,28 @@ export function toDependencies({ name: stack, services }: ComposeModel): readonl
         restart,
       })),
   )
+}
+
+/**
+ * Returns the dependencies that put the jobs of `pre_start` hooks between a service and its `depends_on`, in order.
+ * @param written the result of `toDependencies`.
+ */
+export function toPreStartDependencies(
+  model: ComposeModel,
+  written: readonly Dependency[],
+): readonly Dependency[] {
+  const completed = { condition: 'completed', required: true, restart: false } as const
+  const dependencies: Dependency[] = []
+  for (const [key, service] of Object.entries(model.services)) {
+    const serviceName = `${model.name}_${key}`
+    let before = written.filter((dependency) => dependency.serviceName === serviceName)
+    for (const job of toPreStartNames(model.name, key, service)) {
+      for (const dependency of before) dependencies.push({ ...dependency, serviceName: job, restart: false })
+      before = [{ ...completed, serviceName, dependsOn: job }]
+      dependencies.push(...before)
+    }
+  }
+  return dependencies
 }
 
 /** Whether another service depends on this one with `service_completed_successfully`. */

@@ -68,7 +68,8 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     `${service}healthcheck.`,
     'disable interval retries test timeout start_period start_interval',
   ),
-  ...keys(honoured, service, 'post_start pre_stop'),
+  ...keys(honoured, service, 'pre_start post_start pre_stop'),
+  ...keys(honoured, `${service}pre_start.*.`, `${hook} image`),
   ...keys(honoured, `${service}post_start.*.`, hook),
   ...keys(honoured, `${service}pre_stop.*.`, hook),
   ...keys(honoured, `${service}logging.`, 'driver options'),
@@ -177,8 +178,9 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     service,
     'provider models',
   ),
-  [`${service}pre_start`]: refused(
-    'a swarm has no init containers; make each step a service, and list it under `depends_on` with `condition: service_completed_successfully`',
+  [`${service}pre_start.*.per_replica`]: refused(
+    'a hook runs once for all replicas, as in Compose; remove it, or move the command into the entrypoint',
+    /^true$/,
   ),
   [`${service}use_api_socket`]: refused(
     'a swarm gives containers no registry logins; mount /var/run/docker.sock under `volumes`',

@@ -7,7 +7,7 @@ import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js
 import { withLocation } from '../positions.js'
 import { type Project, DirectoryError, type ReadFile } from '../project.js'
 import { adaptToSwarm, type Unused } from './adapt/index.js'
-import { toDependencies } from './dependencies.js'
+import { toDependencies, toPreStartDependencies } from './dependencies.js'
 import { undefinedIfEmpty, omitUndefined } from './present.js'
 import type { PortOwners } from './report.js'
 import { toServiceSpec } from './service.js'
@@ -32,7 +32,8 @@ export interface Stack {
 }
 
 /**
- * Converts a project to Docker's specs, as `docker stack deploy` does.
+ * Converts a project to Docker's specs, as `docker stack deploy` does. The jobs of `pre_start` hooks are only in the
+ * dependencies: `src/deploy/pre-start.ts` adds their specs.
  * @throws {ComposeError} for features that a swarm cannot provide.
  */
 export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwners): Stack {
@@ -52,7 +53,9 @@ export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwn
   const services = Object.entries(model.services).map(([key, service]) =>
     withLocation(['services', key], positions, () => toServiceSpec(key, service, model)),
   )
-  return { networks, configs, secrets, services, dependencies: toDependencies(model), unused }
+  const written = toDependencies(model)
+  const dependencies = [...written, ...toPreStartDependencies(model, written)]
+  return { networks, configs, secrets, services, dependencies, unused }
 }
 
 function listNonExternal<T extends { readonly external?: boolean }>(

@@ -16,6 +16,7 @@ import {
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
 import type { Task } from '../../model/objects/task.js'
+import { isPreStartJob } from '../../model/stacks/pre-start.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { listEarlierReleases } from '../../model/services/releases.js'
 import {
@@ -72,7 +73,8 @@ export function listServicesWithData(
 /** Returns the mounts in which an existing service has stored data. */
 export function listStoredData(view: View, service: Service): readonly StoredData[] {
   const { id, spec } = service
-  if (isOneOff(spec)) return []
+  // These jobs only use the data of another service.
+  if (isOneOff(spec) || isPreStartJob(spec)) return []
   const local = listSpecMounts(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
   return collectStoredData(view, service, (mount) => {
     if (!local.includes(mount)) return true
@@ -98,7 +100,7 @@ function usesWithoutRecord(view: View, task: Task, { Source }: Mount): boolean {
  */
 export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount): boolean {
   const service = findReplicaService(view, recorded.serviceName)
-  if (service === undefined || recorded.isReadOnly) return false
+  if (service === undefined || recorded.isReadOnly || isPreStartJob(service.spec)) return false
   if (isDeclaredScratch(service.spec, recorded.target)) return false
   if (copy.marker?.hasFiles === false || copy.users.length === 0) return false
 

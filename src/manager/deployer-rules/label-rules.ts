@@ -153,6 +153,7 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.pinned': free,
   'skep.placement.strategy': free,
   'skep.post-start': long(plainHooks),
+  'skep.pre-start': ownName,
   'skep.pre-stop': long(plainHooks),
   'skep.privileged': only('false'),
   'skep.project-paths': long(keptProjectPaths),

@@ -289,6 +289,13 @@ export const labelTable = {
     isInternal: true,
     doc: 'Set by `skep deploy`: why it has added a constraint. Errors about placement explain it',
   },
+  'skep.pre-start': {
+    ...ofService,
+    since: 2,
+    value: matching(/^[\w-]+$/, 'the name of a service'),
+    isInternal: true,
+    doc: 'Set by `skep deploy`: the service whose [`pre_start` hook](hooks.md#pre_start) this job is',
+  },
   'skep.project-paths': {
     ...ofService,
     value: anyText('JSON'),

@@ -29,6 +29,7 @@ const composeKeys = new Map(
     'Labels[skep.network-mode]': 'network_mode',
     'Labels[skep.pid]': 'pid',
     'Labels[skep.post-start]': 'post_start',
+    'Labels[skep.pre-start]': 'pre_start',
     'Labels[skep.pre-stop]': 'pre_stop',
     'Labels[skep.privileged]': 'privileged',
     'Labels[skep.runtime]': 'runtime',
@@ -50,6 +51,7 @@ const composeKeys = new Map(
 
     [`${container}.Image`]: 'image',
     [`${container}.Labels`]: 'labels',
+    [`${container}.Labels[com.docker.skep.pre-start]`]: 'pre_start',
     [`${container}.Command`]: 'entrypoint',
     [`${container}.Args`]: 'command',
     [`${container}.Hostname`]: 'hostname',

@@ -20,8 +20,15 @@ export const serviceKeyLabel = 'com.docker.skep.compose-service'
 export const volumesFromLabel = 'com.docker.skep.volumes-from'
 /** A container label with the service's `expose`: `80,53/udp,8000-8010`. */
 export const exposeLabel = 'com.docker.skep.expose'
+/** A container label with a hash of the service's `pre_start`, so that a change replaces its tasks as in Compose. */
+export const preStartHashLabel = 'com.docker.skep.pre-start'
 /** The container labels that carry parts of a Compose file for which a spec has no field. */
-export const translatedLabels: readonly string[] = [serviceKeyLabel, volumesFromLabel, exposeLabel]
+export const translatedLabels: readonly string[] = [
+  serviceKeyLabel,
+  volumesFromLabel,
+  exposeLabel,
+  preStartHashLabel,
+]
 
 type Labels = Readonly<Record<string, string>>
 type Annotated = Pick<Task, 'serviceAnnotations'> & { readonly spec: TaskSpec }

@@ -6,6 +6,7 @@ import type { Adaptation, KeyReport, PortOwners, KeyRefusal } from '../report.js
 import { adaptNames } from './names.js'
 import { adaptFixedAddresses, adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
+import { adaptPreStart } from './pre-start.js'
 import { adaptSidecars } from './sidecars.js'
 import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
@@ -53,6 +54,7 @@ const adaptations: readonly Adaptation[] = [
   adaptNames,
   checkMountTargets,
   adaptVolumesFrom,
+  adaptPreStart,
   escapeTemplates,
   adaptSwarmNames,
   adaptFixedAddresses,

@@ -1,7 +1,7 @@
 import { createHash } from '../../../env/hash.js'
 import { mapValues } from '../../../env/own.js'
 import { serviceKeyLabel } from '../../../model/stacks/container-names.js'
-import type { Named } from '../../model.js'
+import type { Named, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
 const longestName = 63
@@ -18,6 +18,20 @@ function validName(name: string, longest: number): string {
 /** Returns the swarm's name for the service that is called `key` in the Compose file. */
 export function toServiceName(stack: string, key: string): string {
   return `${stack}_${validKey(stack, key)}`
+}
+
+/** Returns the names of the jobs that run a service's `pre_start` hooks, in their order. */
+export function toPreStartNames(
+  stack: string,
+  key: string,
+  { pre_start: hooks = [] }: ServiceModel,
+): string[] {
+  return hooks.map((_, index) => toServiceName(stack, `${validKey(stack, key)}-pre-start-${index + 1}`))
+}
+
+/** Returns the swarm's names for a service of the Compose file, and for the jobs of its `pre_start` hooks. */
+export function toServiceNames(stack: string, key: string, service: ServiceModel = {}): readonly string[] {
+  return [toServiceName(stack, key), ...toPreStartNames(stack, key, service)]
 }
 
 function validKey(stack: string, key: string): string {

@@ -22,6 +22,7 @@ import type { ControlContext } from '../context.js'
 import type { Preview, ServiceAction, WriteArgs } from '../interface.js'
 import { findService, findStack } from '../lookup.js'
 import { scheduleJob } from './cron.js'
+import { needsPreStart, rerunPreStart } from './pre-start.js'
 import { mayWaitForever } from '../../orchestrator/dependencies/dependency-loop.js'
 import { listRelatedServices } from '../../orchestrator/dependencies/related.js'
 import { changeOrPreview } from '../dry-run.js'
@@ -65,6 +66,13 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
     )
     const needed = distinct([...services, ...dependencies])
     const stopped = needed.filter(({ isStopped }) => isStopped)
+    // After a failed deployment, the hooks may be those of a release that the service does not run.
+    const prepared = needed.filter(
+      (service) =>
+        needsPreStart(tx, service) &&
+        !mustComplete(tx, service) &&
+        !mayWaitForever(tx, service, tx.clusterMs),
+    )
     for (const service of stopped) {
       checkAnonymousVolumesReachable(tx, service)
       resumeService(tx, service)
@@ -74,6 +82,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
       retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
     }
     startInOrder(tx, stopped)
+    for (const service of prepared) rerunPreStart(tx, service)
   },
   restart(tx, services, stopSeconds) {
     const stopped = services.filter(({ isStopped }) => isStopped)

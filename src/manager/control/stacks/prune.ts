@@ -12,6 +12,7 @@ import { isOneOff } from '../../../model/services/one-off.js'
 import { listWritableMounts } from '../../../model/volumes/service-data.js'
 import { isSamePrefix, listSitePrefixes } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
+import { getPreparedService, isPreStartJob } from '../../../model/stacks/pre-start.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { type Tx, type View, createTimedView } from '../../../store/store.js'
@@ -43,7 +44,9 @@ export function* dropServices(
     const { Name: name } = before
     if (names.has(name) || isOneOff(before)) continue
     const obstacle = tx.byDeployer ? findObstacleToDeployer(tx, before) : undefined
-    if (!prunes || obstacle !== undefined) {
+    // The job of a removed `pre_start` hook is a part of its service, and no orphan.
+    const isFormerHook = isPreStartJob(before) && names.has(getPreparedService(before))
+    if (!(prunes || isFormerHook) || obstacle !== undefined) {
       yield {
         kind: 'service',
         name,

@@ -11,6 +11,8 @@ import type { Service } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
+import { isSwitchedOff } from '../../../model/services/releases.js'
+import { getPreparedService } from '../../../model/stacks/pre-start.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../../model/services/update-state.js'
@@ -30,6 +32,7 @@ import { findService } from '../lookup.js'
 import { addService } from '../services/create.js'
 import { normaliseServiceSpec } from '../services/normalise.js'
 import { resumeService } from '../services/operate.js'
+import { needsPreStart, rerunPreStart } from '../services/pre-start.js'
 import { keepComplete, resumeUpdate } from '../services/release.js'
 import { changeService } from '../services/update.js'
 import { checkPortConflicts } from '../services/validate-cluster.js'
@@ -67,12 +70,17 @@ export function applyServices(
     if (existing !== undefined && isOffLimits(tx, existing.spec)) offLimits.add(name)
   }
 
+  // A rollback runs no old migration.
+  const withHooks = new Set(rollbackTo === undefined ? specs.map(getPreparedService) : [])
+  const toPrepare: string[] = []
+
   function writeService(service: PlannedService): StackChange {
     const { name } = service
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forceUpdate(service.spec) } : service
+    if (withHooks.has(name) && !offLimits.has(name) && startsAnew(tx, desired)) toPrepare.push(name)
     const registryAuth = offLimits.has(name) ? undefined : ownValue(registryAuths, getRegistry(service.spec))
     const change = attributeErrors(name, () =>
       applyService(context, tx, desired, { dependsOn, registryAuth }),
@@ -106,7 +114,22 @@ export function applyServices(
   const changes = planned.map(writeService)
   // Check ports and routes only after all services are updated, because they may move from one service to another.
   // Retries come last too, because they depend on which services others wait for with `service_completed_successfully`.
-  return changes.map(finishService)
+  const finished = changes.map(finishService)
+
+  const rerun = toPrepare.flatMap((name) => rerunPreStart(tx, findService(tx, name)))
+  return finished.map((change) =>
+    rerun.includes(change.name)
+      ? { ...change, action: 'update', note: 'runs again before its service' }
+      : change,
+  )
+}
+
+/** Whether Compose would find no running replica when it starts the service, and so run its `pre_start` hooks. */
+function startsAnew(tx: Tx, service: PlannedService): boolean {
+  const { existing, spec } = service
+  if (isSwitchedOff({ spec })) return false
+  if (existing === undefined || isSwitchedOff(existing) || needsPreStart(tx, existing)) return true
+  return replacesTasks(tx, service) && replacesAllTasks(tx, service)
 }
 
 /** Keeps a service stopped until the user starts it, and clears the status of its failed update. */

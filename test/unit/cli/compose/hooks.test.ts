@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { toPreStartJob } from '../../../../src/compose/stack/pre-start.js'
 import { checkLabels, readLabel } from '../../../../src/model/labels/index.js'
+import { describeWaiting } from '../../../../src/model/stacks/dependencies.js'
 import { listSpecChanges } from '../../../../src/routes/services/named-changes.js'
 import { stackOfText } from './stack-of.js'
 
@@ -43,4 +45,70 @@ test("a plan shows that a hook's variable changes, but not its value", () => {
   assert.deepEqual(listSpecChanges(before, after), [
     { path: 'Labels[skep.pre-stop]', before: shown, after: shown },
   ])
+})
+
+test('the jobs of pre_start run in order, between a service and its dependencies', () => {
+  const { dependencies } = stackOfText(`
+services:
+  db: { image: db }
+  web.a: { image: app, depends_on: { db: { condition: service_healthy } }, pre_start: [{ command: a }, { image: b }] }`)
+  const describe = (name: string) =>
+    describeWaiting(dependencies.filter(({ serviceName }) => serviceName === name))
+  assert.equal(describe('shop_web-a-pre-start-1'), 'waits for shop_db to be healthy')
+  assert.equal(describe('shop_web-a-pre-start-2'), 'waits for shop_web-a-pre-start-1 to complete')
+  assert.match(
+    describe('shop_web-a') ?? '',
+    /shop_db .* and shop_web-a-pre-start-1 .* and shop_web-a-pre-start-2/,
+  )
+})
+
+test('a change of pre_start changes the containers of its service', () => {
+  const containerWith = (hook: string) => servicesWith(`pre_start: [${hook}]`)[0]?.TaskTemplate
+  assert.notDeepEqual(containerWith('{ command: a }'), containerWith('{ command: b }'))
+  // `docker compose config` fills in the image.
+  assert.deepEqual(containerWith('{ command: a }'), containerWith('{ command: [a], image: app }'))
+})
+
+test("a job gets the mounts and variables of its service's first replica, and none of its names or powers", () => {
+  const [web = {}] = servicesWith(`
+    user: '7', entrypoint: serve, privileged: true, ports: ['80:80'], environment: [A=1, B=1], tmpfs: [/tmp],
+    labels: [traefik.enable=true], volumes: [{ type: bind, source: '/srv/{{.Task.Slot}}', target: /data }],
+    deploy: { labels: [skep.http=shop.test:80], placement: { constraints: [node.role==worker] } }`)
+  const { Labels, TaskTemplate, EndpointSpec } = toPreStartJob('job', { environment: { B: '{{x}}' } }, web)
+  const stack = { 'com.docker.stack.namespace': 'shop' }
+  assert.deepEqual(Labels, {
+    ...stack,
+    'skep.data': 'all',
+    'skep.volume-copies': 'one',
+    'skep.pre-start': 'shop_web',
+  })
+  assert.equal(EndpointSpec, undefined)
+  assert.deepEqual(TaskTemplate, {
+    ContainerSpec: {
+      Labels: stack,
+      Env: ['A=1', 'B={{"{{"}}x}}'],
+      Mounts: [{ Type: 'bind', Source: '/srv/1', Target: '/data' }],
+      Healthcheck: { Test: ['NONE'] },
+    },
+    Networks: [{ Target: 'shop_default' }],
+    Placement: { Constraints: ['node.role==worker'] },
+    RestartPolicy: { Condition: 'none' },
+  })
+})
+
+test('a pre_start hook that cannot become a job is refused', () => {
+  assert.throws(() => servicesWith('pre_start: [{ per_replica: true }]'), /per_replica: a hook runs once/)
+  const sidecar = '{ image: a, network_mode: "service:vpn", pre_start: [{ command: a }] }'
+  assert.throws(
+    () => stackOfText(`services: { vpn: { image: a }, web: ${sidecar} }`),
+    /network of another service/,
+  )
+  assert.throws(() => servicesWith('pre_start: [{ image: A B }]'), /pre_start.0.image: invalid image/)
+  assert.throws(
+    () =>
+      stackOfText(
+        'services: { web: { image: a, pre_start: [{ command: a }] }, web-pre-start-1: { image: a } }',
+      ),
+    /its job would have the name of web-pre-start-1/,
+  )
 })

@@ -15,7 +15,7 @@ import {
 } from './cases.js'
 import { differences } from './differences.js'
 import { readProjectFile } from './project-files.js'
-import { projectOfFiles as load, projectOfText, stackOf, stackOfText, type Files } from './stack-of.js'
+import { projectOfFiles as load, projectOfText, stackOf, type Files } from './stack-of.js'
 
 for (const one of cases) {
   test(`${one.name} is resolved as Docker Compose does`, () => {
@@ -204,13 +204,6 @@ test('alias bombs are refused', () => {
     bomb('a'.repeat(1e5), String, 5),
   ])
     assert.throws(() => projectOfText(text + service), /aliases make this file too large/)
-})
-
-test('pre_start is refused by name, with the remedy', () => {
-  assert.throws(
-    () => stackOfText(`${service}    pre_start: [{ command: migrate }]`),
-    /compose.yaml:4: services.web.pre_start: .*service_completed_successfully/,
-  )
 })
 
 test('names that every object inherits are like any other', () => {

@@ -1,0 +1,78 @@
+import { shippedFilesLabel } from '../../model/stacks/shipped-files.js'
+import { isGlobal } from '../../model/services/service-mode.js'
+import type { ContainerSpec, Mount, ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import { preStartLabel } from '../../model/stacks/pre-start.js'
+import { stackLabel } from '../../model/stacks/stack.js'
+import { buildReplicaIdentity, getDataId } from '../../model/volumes/local-volumes.js'
+import type { HookModel } from '../model.js'
+import { escapedVariable } from './adapt/templates.js'
+import { toHook } from './hooks.js'
+import { withLocalDataLabels } from './local-data.js'
+import { omitUndefined, undefinedIfEmpty } from './present.js'
+
+/** The labels that say what a service's mounts are, and on which nodes it can run. */
+const inheritedLabels = [
+  stackLabel,
+  'skep.api',
+  'skep.data',
+  'skep.pinned',
+  'skep.runtime',
+  'skep.scratch',
+  'skep.volume-copies',
+]
+
+/**
+ * Returns the job of a `pre_start` hook, without its image. It gets the service's mounts, secrets, configs, variables
+ * and networks, but not its user, directory or entrypoint. The shared mounts put both on one node.
+ *
+ * Behaviour: docker/compose 5.5 pkg/compose/pre_start.go.
+ * @param service with its final mounts and constraints.
+ */
+export function toPreStartJob(Name: string, written: HookModel, service: ServiceSpec): ServiceSpec {
+  const hook = toHook(written)
+  const { Networks = [], Placement, ContainerSpec: container = {} } = service.TaskTemplate ?? {}
+  const ownVariables = Object.entries(hook.environment ?? {}).map(
+    ([name, value]) => `${name}=${escapedVariable(value)}`,
+  )
+  const variables = new Map(
+    [...(container.Env ?? []), ...ownVariables].map((entry) => [entry.split('=')[0], entry]),
+  )
+  return {
+    Name,
+    Labels: {
+      ...pickLabels(withLocalDataLabels(service).Labels, inheritedLabels),
+      ...(hook.privileged && { 'skep.privileged': 'true' }),
+      [preStartLabel]: service.Name ?? '',
+    },
+    // A global service has other volumes on each node.
+    Mode: isGlobal(service) ? { GlobalJob: {} } : { ReplicatedJob: {} },
+    TaskTemplate: omitUndefined<TaskSpec>({
+      ContainerSpec: omitUndefined<ContainerSpec>({
+        Labels: pickLabels(container.Labels, [stackLabel, shippedFilesLabel]),
+        Args: undefinedIfEmpty(hook.command),
+        Env: undefinedIfEmpty([...variables.values()]),
+        User: hook.user,
+        Dir: hook.working_dir,
+        Mounts: undefinedIfEmpty(listFirstReplicaMounts(service)),
+        Secrets: container.Secrets,
+        Configs: container.Configs,
+        Healthcheck: { Test: ['NONE'] },
+      }),
+      // Without the service's aliases, the job gets none of its clients.
+      Networks: Networks.map(({ Target = '' }) => ({ Target })),
+      Placement: Placement?.Constraints && { Constraints: Placement.Constraints },
+      RestartPolicy: { Condition: 'none' },
+    }),
+  }
+}
+
+function listFirstReplicaMounts(service: ServiceSpec): readonly Mount[] {
+  const replica = buildReplicaIdentity({ spec: service }, isGlobal(service) ? 0 : 1)
+  return (service.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    .filter(({ Type }) => Type !== 'tmpfs')
+    .map((mount) => (mount.Source ? { ...mount, Source: getDataId(mount, replica).source } : mount))
+}
+
+function pickLabels(labels: ServiceSpec['Labels'], names: readonly string[]) {
+  return Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => names.includes(name)))
+}
