@@ -25,10 +25,11 @@ export function hookTests(getExecutor: () => DockerExecutor): void {
     t: TestContext,
     labels: Readonly<Record<string, readonly ServiceHook[]>>,
     script = server,
+    more = {},
   ) {
     const texts = Object.entries(labels).map(([name, hooks]) => [name, JSON.stringify(hooks)] as const)
     const spec = { Image: image, Command: ['sh', '-c', script], Env: ['A=service', 'B=service'] }
-    const task = aTask(spec, { labels: Object.fromEntries(texts) })
+    const task = aTask(spec, { labels: { ...more, ...Object.fromEntries(texts) } })
     /** Returns a controller that knows as little as that of a restarted skepd. */
     const adopt = () => getExecutor().controller(task, dependencies())
     const controller = adopt()
@@ -83,6 +84,14 @@ export function hookTests(getExecutor: () => DockerExecutor): void {
     await assert.rejects(missing.controller.start(never), { failure: 'hook' })
   })
 
+  it('finish a one-off command, although a post_start hook fails', async (t) => {
+    const hooks = { 'skep.post-start': [sh('exit 1')] }
+    const script = "trap 'echo stopped' TERM; sleep 5; echo end"
+    const { controller } = await prepare(t, hooks, script, { 'skep.one-off': 'web' })
+    await assert.rejects(controller.start(never), { failure: 'hook' })
+    assert.equal(await readLog(controller), 'end\n')
+  })
+
   it('report their own exit if they end during a hook', async (t) => {
     const { controller } = await prepare(t, { 'skep.post-start': [sh('sleep 100')] }, 'sleep 1; exit 5')
     await controller.start(never)
@@ -102,7 +111,7 @@ export function hookTests(getExecutor: () => DockerExecutor): void {
     await adopt().start(never)
     await adopt().start(never)
     await adopt().shutdown(never)
-    assert.match(await readLog(controller), /\nfirst\nsecond\nend\nthird\n$/)
+    assert.match(await readLog(controller), /^(up\nwaits|waits\nup)\nfirst\nsecond\nend\nthird\n$/)
   })
 
   it('get their stop signal even if a pre_stop hook fails', async (t) => {

@@ -122,6 +122,10 @@ describe('hooks', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
       succeeded(await up({ web: web(4, 'pre_stop') }))
       await notes(...prepares(4), ...onlySkep(stops(2)), starts(4))
 
+      fails(await run('stop'))
+      await notes(stops(4))
+      succeeded(await run('start'))
+      await notes(...onlySkep(...prepares(4), starts(4)))
       fails(await run('down --volumes'))
       await notes(stops(4))
       if (tool === 'Compose') succeeded(await run('kill'))

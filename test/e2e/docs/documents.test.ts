@@ -96,6 +96,7 @@ const before: Readonly<Record<string, string>> = {
   'docs/reference/hardening.md': `docker swarm init
     echo abc | docker secret create db-password -`,
   // The witness gets its own network, because it listens on the same port as the manager.
+  'docs/reference/hooks.md': 'docker swarm init',
   'docs/reference/install.md': `${addNode2}
     echo abc | docker config create site.yml -
     ip netns add witness
