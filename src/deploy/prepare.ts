@@ -24,6 +24,7 @@ const steps: readonly DeployStep[] = [
   images.keepImageVolumes,
   stack.tieByData,
   addPreStartJobs,
+  stack.checkClusterVersion,
   images.storeBuilds,
 ]
 

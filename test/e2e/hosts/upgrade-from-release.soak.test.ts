@@ -23,6 +23,13 @@ const newKeys: Readonly<Record<string, object>> = {
   device_cgroup_rules: { device_cgroup_rules: ['c 1:11 w'] },
   ipv4_address: { networks: { fixed: { ipv4_address: '172.30.0.53' } } },
   network_mode: { network_mode: 'service:owner' },
+  post_start: { post_start: [{ command: 'true' }] },
+  pre_stop: { pre_stop: [{ command: 'true' }] },
+}
+
+/** As `newKeys`, but only managers need to know these. */
+const newManagerKeys: Readonly<Record<string, object>> = {
+  pre_start: { pre_start: [{ command: 'true' }] },
 }
 
 /** Makes apt wait before it installs a package, until the test deletes `/run/held`. */
@@ -76,7 +83,9 @@ suite('an upgrade from the previous release', { skip }, () => {
   function writeNewProject(keys: readonly string[]): string {
     const deploy = { placement: { constraints: ['node.role==worker'] } }
     const plain = { image: 'busybox', command: 'sleep 9999', stop_signal: 'KILL', deploy }
-    const services = Object.fromEntries(keys.map((key) => [key, { ...plain, ...newKeys[key] }]))
+    const services = Object.fromEntries(
+      keys.map((key) => [key, { ...plain, ...newKeys[key], ...newManagerKeys[key] }]),
+    )
     const networks = { fixed: { ipam: { config: [{ subnet: '172.30.0.0/24' }] } } }
     const file = join(lab.home, 'new.yaml')
     writeFileSync(file, JSON.stringify({ name: 'new', services: { ...services, owner: plain }, networks }))
@@ -86,7 +95,7 @@ suite('an upgrade from the previous release', { skip }, () => {
   /** Each manager refuses the new keys, whether it has been upgraded or not. */
   async function checkMixedManagers(): Promise<void> {
     for (const address of managers) {
-      for (const key of Object.keys(newKeys)) {
+      for (const key of Object.keys({ ...newKeys, ...newManagerKeys })) {
         const line = `skep ${writeNewProject([key])} deploy --host ssh://root@${address}`
         const reason = `services\\.${key}\\.\\w+: needs cluster version ${latestClusterVersion}, .* host upgrade`
         assert.match(await lab.run(line, { code: 1 }), new RegExp(reason))
