@@ -146,6 +146,7 @@ export const containerShape = new Shape(
       /** True if the OOM killer has killed one of the container's processes. */
       OOMKilled: flag,
       StartedAt: Type.String(),
+      FinishedAt: text,
       /** `Log` holds the most recent health check results, oldest first. */
       Health: orNull(
         Type.Object({

@@ -17,6 +17,7 @@ import { DockerEngine } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor, TaskError, type AssignedTask } from '../../src/worker/executor/index.js'
+import type { Controller } from '../../src/worker/executor/interface.js'
 import { predefinedNetworkLabel } from '../../src/model/objects.js'
 import type { ContainerSpec } from '../../src/model/spec/index.js'
 import { eventually } from '../lib/eventually.js'
@@ -108,6 +109,53 @@ export function containerSuite(
       await controller.start(never)
       return { task, controller, containerId: (await controller.containerStatus())?.containerId ?? '' }
     }
+
+    it("of a sidecar join their owner's network, stop first, and end when the owner restarts", async () => {
+      const Command = ['sh', '-c', 'readlink /proc/self/ns/net; exec sleep 1000']
+      const spec = { Image: image, Command, StopSignal: 'SIGKILL' }
+      const ownerTask = aTask(spec)
+      const newSidecar = () => {
+        const task = aTask(spec, { labels: { 'skep.network-mode': 'service:vpn' } })
+        return executor.controller({ ...task, assignment: { networkOwnerId: ownerTask.id } }, dependencies())
+      }
+      const [early, first, second] = [newSidecar(), newSidecar(), newSidecar()]
+      /** Waits until a container has started `runs` times, and returns the namespace of that run. */
+      const findNamespace = (controller: Controller, runs: number) =>
+        eventually('a namespace in the log', async () => {
+          const lines: string[] = []
+          for await (const messages of controller.logs({ follow: false, stdout: true, stderr: false }, never))
+            lines.push(...messages.map(({ data }) => data.toString('utf8')))
+          return lines[runs - 1]
+        })
+      const stop = async () => {
+        assert.notEqual((await owner.containerStatus())?.pid, 0)
+        await second.shutdown(never)
+      }
+      const owner = executor.controller(ownerTask, {
+        ...dependencies(),
+        sidecars: { exist: () => true, stop },
+      })
+      const ownerEnded = { message: 'its network owner has stopped', failure: 'lost' }
+
+      await owner.prepare(never)
+      await assert.rejects(early.prepare(never), ownerEnded)
+      await owner.start(never)
+      await first.prepare(never)
+      await first.start(never)
+      assert.equal(await findNamespace(first, 1), await findNamespace(owner, 1))
+      const id = (await owner.containerStatus())?.containerId
+      await engine.call({ method: 'POST', path: `/containers/${id}/restart?t=0` })
+      await assert.rejects(first.wait(never), ownerEnded)
+      assert.equal((await first.containerStatus())?.pid, 0)
+
+      await owner.start(never)
+      await second.prepare(never)
+      await second.start(never)
+      assert.equal(await findNamespace(second, 1), await findNamespace(owner, 2))
+      await owner.shutdown(never)
+      assert.equal((await second.containerStatus())?.pid, 0)
+      for (const controller of [first, second, owner]) await controller.remove(never)
+    })
 
     it('have their CPU time and memory measured', async () => {
       const started = await startLimited('dd if=/dev/zero bs=16M | sleep 1000')

@@ -16,7 +16,11 @@ type Fault = (host: Host, id: string) => Promise<unknown>
 const kill: Fault = (host, id) => host.request('POST', `/containers/${id}/kill`)
 const faults: readonly Fault[] = [
   kill,
-  (host, id) => host.request('DELETE', `/containers/${id}?force=1`),
+  async (host, id) => {
+    const { status } = await host.request('DELETE', `/containers/${id}?force=1`)
+    // Podman refuses to remove a container whose network another one uses.
+    if (status !== 204) await kill(host, id)
+  },
   // The container keeps its task, and gets a new network namespace.
   (host, id) => host.request('POST', `/containers/${id}/restart?t=0&signal=KILL`),
   // The container becomes unhealthy, and the agent stops it.
@@ -24,7 +28,7 @@ const faults: readonly Fault[] = [
 ]
 const releases = { vpn: '1', app: '1' }
 /** Longer than a replacement of both containers, so that the second kill can hit each step of it. */
-const maxDelayMs = 5000
+const maxDelayMs = 7000
 
 for (const engine of ['docker', 'docker-20', 'podman'] as const) {
   const skip = needs('cli', engine === 'podman' ? engine : 'engine', 'wireguard', 'dnsmasq')
@@ -43,6 +47,7 @@ for (const engine of ['docker', 'docker-20', 'podman'] as const) {
       await fault(host, id)
       await eventually('the sidecar to end', async () => (await project.find('app'))?.id !== sidecar?.id)
       await project.works(releases)
+      assert.equal(await countLeaks(cluster.hosts), 0, String(fault))
       await kill(host, (await findOwner()).id)
       await wait(random() * maxDelayMs)
       await kill(host, (await findOwner()).id)

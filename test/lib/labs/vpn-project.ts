@@ -28,7 +28,7 @@ const peerNumbers = { Skep: 2, Compose: 3 }
 const vpnScript = `#!/bin/sh -e
 [ "$RELEASE" != broken ]
 trap 'set +e; sleep 0.5; nft delete table inet vpn; ip link del wg0; sleep 1; exit' TERM
-sleep 1
+sleep 3
 echo $RELEASE >>/config/starts
 nft -f - <<END
 table inet vpn {

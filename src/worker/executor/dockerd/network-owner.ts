@@ -1,12 +1,13 @@
 import type { ContainerInspect } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
+import { parseTime } from '../../../model/text/time.js'
 import type { EngineApi } from '../../engine/api.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
 import { taskIdLabel } from '../container-config.js'
 import { TaskError } from '../interface.js'
 import { ownerEndedError } from '../task-errors.js'
 import type { ContainerEvents } from './container-events.js'
-import { isUnhealthy } from './container-states.js'
+import { isHealthStarting, isUnhealthy } from './container-states.js'
 import { ContainerWatch } from './container-watch.js'
 import { isNotFound } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
@@ -46,12 +47,20 @@ export class NetworkOwner {
     }
   }
 
-  /** @throws {TaskError} if the owner no longer has the network for which the sidecar was created. */
+  /**
+   * Checks that the sidecar may start.
+   * @throws {TaskError} if the owner no longer has the network for which the sidecar was created, or a temporary one if
+   * it is not healthy yet.
+   */
   async check(sidecar: ContainerInspect, signal: AbortSignal): Promise<void> {
-    if (!hasNetworkOf(sidecar, await this.#inspect(signal))) throw ownerEndedError()
+    const owner = await this.#inspect(signal)
+    if (!hasNetworkOf(sidecar, owner)) throw ownerEndedError()
+    // The managers wait only for the first start of the owner, because `docker restart` leaves its task running.
+    if (hasRunBefore(owner) && isHealthStarting(owner))
+      throw new TaskError('waits for its network owner to be healthy again', { temporary: true })
   }
 
-  /** Resolves when `check` would throw. */
+  /** Resolves when the owner no longer has the network for which the sidecar was created. */
   async untilEnded(sidecar: ContainerInspect, signal: AbortSignal): Promise<void> {
     const { env, api, events } = this.#host
     // The owner's own controller runs its health checks.
@@ -82,6 +91,9 @@ export class NetworkOwner {
 
 /** Whether the owner runs and will keep running. The agent stops an unhealthy container. */
 const isUsable = (owner: ContainerInspect) => owner.State.Running && !isUnhealthy(owner)
+
+/** Engines report the year 1 for a container that has never exited. */
+const hasRunBefore = ({ State }: ContainerInspect) => (parseTime(State.FinishedAt ?? '') ?? 0) > 0
 
 const hasNetworkOf = (sidecar: ContainerInspect, owner: ContainerInspect) =>
   isUsable(owner) && owner.State.StartedAt === sidecar.Config.Labels?.[ownerStartLabel]
