@@ -6,10 +6,12 @@ import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import { createdClusterMs, type Service, type Task } from '../../model/objects.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { isPaused, isUpdating } from '../../model/services/update-state.js'
+import { isActiveTask, isRunning, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { hasNamedRelease, returnsToProven } from '../orchestrator/dirty.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { listDeployedServices, type Attempted } from '../policy/deployments.js'
+import { listSidecars } from '../policy/sidecars.js'
 import {
   hasAutoRollback,
   judgeService,
@@ -17,6 +19,9 @@ import {
   explainFailure,
   type ReleaseVerdict,
 } from './service-verdict.js'
+
+/** How long the report of a failed deployment waits for the sidecars of a service that was rolled back. */
+const sidecarStartMs = 30_000
 
 /**
  * Decides from the store whether a running deployment has worked. After the result `done`, the caller must still run
@@ -83,9 +88,16 @@ function supersede(serviceName: string, kind: 'removed' | 'stopped' | 'changed')
   return { state: 'superseded', cause: { kind, serviceName, text: `it was ${kind} during the deployment` } }
 }
 
-/** Whether an automatic rollback of the service is in progress. */
+/** Whether an automatic rollback of the service is in progress, or has just ended and its sidecars are yet to follow. */
 function isAutoRollbackRunning(view: View, service: Service, nowMs: number): boolean {
-  return hasAutoRollback(view, service) && judgeService(view, service, nowMs).state === 'running'
+  if (!hasAutoRollback(view, service)) return false
+  if (judgeService(view, service, nowMs).state === 'running') return true
+  const hasJustStarted = view.tasks
+    .by('service', service.id)
+    .some((task) => runsAsDesired(task) && nowMs - statusTimeMs(task) < sidecarStartMs)
+  const isStarting = ({ id }: Service) =>
+    view.tasks.by('service', id).some((task) => isActiveTask(task) && !isRunning(task))
+  return hasJustStarted && listSidecars(view, service).some(isStarting)
 }
 
 /** Decides whether a stack works again after a failed or superseded deployment, whichever releases it has by now. */

@@ -20,6 +20,7 @@ import {
   findLastGoodDeployment,
   type Attempted,
 } from '../../manager/policy/deployments.js'
+import { listSidecars } from '../../manager/policy/sidecars.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
@@ -37,6 +38,7 @@ import type { ProgressReport, DeploymentProgress } from '../schema/progress.js'
 import type { DeploymentResponse } from '../schema/types.js'
 import { describeServices, collectProblemFacts, getScope } from '../status.js'
 import { findDeployment, getDeploymentId } from '../../manager/control/stack-history.js'
+import { isJob } from '../../model/services/service-mode.js'
 
 type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
 
@@ -144,10 +146,13 @@ export function readService(
   return buildProgressReport(env, manager, service.id, verdict, [service])
 }
 
-/** Reads a service together with the dependents that its restart affects. @throws {SwarmError} NotFound. */
+/** Reads a service together with the dependents and sidecars that its restart affects. @throws {SwarmError} NotFound. */
 export function readRestart(env: Env, manager: CallerManager, ref: string): ProgressReport {
   const service = findService(manager.view, ref)
-  const others = listRestartedServices(manager.view, [service]).filter(({ id }) => id !== service.id)
+  const { view } = manager
+  const restarted = listRestartedServices(view, [service])
+  const sidecars = restarted.flatMap((owner) => listSidecars(view, owner)).filter(({ spec }) => !isJob(spec))
+  const others = [...new Set([...restarted, ...sidecars])].filter(({ id }) => id !== service.id)
   return describeReplicaProgress(env, manager, service.id, [service, ...others])
 }
 

@@ -322,6 +322,15 @@ test('one deployment puts a running service behind a VPN, which takes over its p
   assert.deepEqual([shop.running(), shop.problems()], [['app:1', 'vpn:2'], []])
 })
 
+test('the failure of a VPN is reported when its sidecar runs again', async (t) => {
+  const shop = await openShop(t, { 'vpn:2': crashes, 'app:1': { startMs: 5000 } })
+  await shop.h.write((tx) => tx.update('nodes', 'node001', { build }))
+  await shop.deploy([service('vpn:1'), sidecar], [needs('app', 'vpn')])
+  await shop.begin([service('vpn:2'), sidecar], [needs('app', 'vpn')])
+  await shop.h.until('the verdict', () => shop.attempt().state === 'failed')
+  assert.deepEqual([shop.attempt().cause?.serviceName, shop.running()], ['vpn', ['app:1', 'vpn:1']])
+})
+
 test('a network owner whose port stays closed does not excuse the crashes of its sidecar forever', async (t) => {
   const shop = await openShop(t, { 'vpn:1': { listenMs: 1e9 }, 'app:1': crashes })
   await shop.h.write((tx) => tx.update('nodes', 'node001', { build }))
