@@ -27,7 +27,7 @@ export interface LocalEndpoint {
    * endpoint), even if all its networks are internal.
    */
   readonly isPublished?: true
-  /** Set on a gateway endpoint if another network, such as a macvlan, has the container's default route. */
+  /** Set if another network, such as a macvlan, has a published task's default route. */
   readonly isSecondary?: true
   /** Set if the engine runs its own DNS resolver in the sandbox. */
   readonly hasEngineResolver?: true

@@ -36,13 +36,13 @@ export const dataPathDriver: OverlayDriver = {
     Internal: false,
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
-  endpoint(task, attachment) {
+  endpoint(task) {
     const servers = listUserDnsServers(task)
     return {
       DriverOpts: {
         [taskOption]: task.id,
         ...(isPublished(task) && { [publishedOption]: 'true' }),
-        ...(attachment === undefined && hasEngineRoute(task) && { [secondaryOption]: 'true' }),
+        ...(isPublished(task) && hasEngineRoute(task) && { [secondaryOption]: 'true' }),
         ...(servers.length > 0 && { [dnsServersOption]: servers.join(',') }),
       },
     }

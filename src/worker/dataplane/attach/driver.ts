@@ -29,7 +29,7 @@ import { createVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
-/** Endpoint option that is set if another network, such as a macvlan, has the container's default route. */
+/** Endpoint option that is set if another network, such as a macvlan, has a published task's default route. */
 export const secondaryOption = 'skep.secondary'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
@@ -222,7 +222,10 @@ export class NetworkDriver {
     // An internal network does not give its containers an interface to the host, unless they publish ports through the
     // routing mesh. That keeps them isolated even if the host's firewall rules are flushed.
     const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
-    return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
+    // The engine joins networks in random order. If this one came before the one with the default route, it would add a
+    // gateway endpoint beside the one that the executor has requested, and fail to start the container.
+    const addsNoGateway = isEnclosed || this.#endpoint(EndpointID)?.isSecondary === true
+    return { InterfaceName, StaticRoutes, ...(addsNoGateway && { DisableGatewayService: true }) }
   }
 
   async #attach(purpose: NetworkPurpose, endpoint: LocalEndpoint): Promise<void> {

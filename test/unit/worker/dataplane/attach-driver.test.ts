@@ -342,6 +342,16 @@ describe('the network driver for Docker', () => {
     assert.match(commands.join('\n'), /^\S+ delete link .*\n\S+ add link /, 'the old interface is replaced')
   })
 
+  it('asks for no second gateway endpoint if another network has the default route', async () => {
+    await driver('CreateEndpoint', {
+      ...overlayEnd,
+      Interface: { Address: '10.0.2.11/24' },
+      Options: { 'skep.published': 'true', 'skep.secondary': 'true' },
+    })
+    const joined = await driver('Join', { ...overlayEnd, SandboxKey: '/ns/1' })
+    assert.equal(joined['DisableGatewayService'], true)
+  })
+
   it("puts a gateway endpoint into the gateway namespace, with nothing of another container's", async () => {
     await joinOverlay()
     commands = []

@@ -11,6 +11,7 @@ import { systemEnv } from '../../../../src/env/system.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { proxyNetwork } from '../../../../src/model/services/sites.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
+import { dataPathDriver } from '../../../../src/worker/executor/data-path-driver.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import {
   GatewayNetwork,
@@ -449,6 +450,21 @@ describe('networks of the swarm on an engine', () => {
     const Config = [{ Subnet: '10.1.0.0/24' }]
     const spec = { ...network.spec, Driver: 'macvlan', IPAM: { Config } }
     assert.deepEqual(nodeLocalNetwork({ ...network, spec }, undefined, 'lan').IPAM.Config, Config)
+  })
+
+  it('are all secondary to the macvlan of a published task', () => {
+    const web = attached('web', 60, 2)
+    const like = (spec: object) => ({
+      ...web,
+      network: { ...web.network, spec: { ...web.network.spec, ...spec } },
+    })
+    const [lan, ingress] = [like({ Driver: 'macvlan' }), like({ Ingress: true })]
+    const optionWith = (...others: (typeof web)[]) =>
+      dataPathDriver.endpoint(aTask({}, { networks: [web, ...others] }), web).DriverOpts?.['skep.secondary']
+    assert.deepEqual(
+      [optionWith(lan, ingress), optionWith(lan), optionWith(ingress)],
+      ['true', undefined, undefined],
+    )
   })
 
   it('are rejected on Podman if a macvlan is beside an overlay', async (t) => {
