@@ -167,16 +167,23 @@ export function mustOwnService(user: User, view: View, spec: ServiceSpec): strin
 /** @throws {SwarmError} PermissionDenied unless the user may run commands in the task's container. */
 export function mustAllowExec(user: User, view: View, task: Task): void {
   const { name, labels } = task.serviceAnnotations
-  const spec = { Name: name, Labels: labels, TaskTemplate: task.spec }
+  const spec = toServiceSpec(task)
   const stack = mustOwnService(user, view, spec)
   // Check again, with the automatic DNS names included, because a running container still has them in a shared network.
   mustAllowSpec(user, { view, stack, isStored: true }, 'service', spec, false)
   const service = view.services.get(task.serviceId)
   if (service !== undefined) mustOwnService(user, view, service.spec)
+  // A sidecar reaches whatever its network owner does, such as the host's network.
+  const networkOwner = view.tasks.get(task.assignment?.networkOwnerId)
+  if (networkOwner !== undefined) mustOwnService(user, view, toServiceSpec(networkOwner))
   const hasVolume = task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
     user.stacks.some((stack) => isNamedAfter(stack, Source)),
   )
   if (hasVolume !== true || labels[confinedLabel] !== undefined) return
   const text = `an administrator started this task, so no node has checked its volumes. Replace it with ${quoteCommand(argv('docker service update --force', name))}`
   throw refusalError(user.id, { kind: 'service', name, field: 'TaskTemplate.ContainerSpec.Mounts', text })
+}
+
+function toServiceSpec({ serviceAnnotations: { name, labels }, spec }: Task): ServiceSpec {
+  return { Name: name, Labels: labels, TaskTemplate: spec }
 }

@@ -8,7 +8,7 @@ import {
 } from '../../../../src/manager/deployer-rules/admission.js'
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { aTask } from '../../../lib/fakes/builders.js'
+import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { shopService } from '../../../lib/attacks/escapes.js'
 import { caller, foreign, refusalOf, Shop } from './shop.js'
 
@@ -82,4 +82,20 @@ test('an exec needs a task and a service that the deployer owns, and volumes tha
   assert.match(judge(shopService('zebra_web', { Labels: foreign })), /not part of blog or shop/)
   await shop.update(web, mounting('bind', '/'))
   assert.match(judge(web.spec), /it mounts \/ of the host/)
+})
+
+test('an exec in a sidecar needs a network owner that the deployer owns', async () => {
+  const shop = await Shop.open()
+  const taskOf = (
+    id: string,
+    { Name: name = '', Labels: labels = {}, TaskTemplate: spec = {} }: ServiceSpec,
+  ) => aTask({ id, spec, serviceAnnotations: { name, labels } })
+  const judge = async (networkOwnerId: string, Target: string) => {
+    const owner = taskOf(networkOwnerId, shopService('shop_vpn', { task: { Networks: [{ Target }] } }))
+    await shop.write((tx) => tx.create('tasks', newObject(owner)))
+    const sidecar = { ...taskOf('sidecar', shopService('shop_app')), assignment: { networkOwnerId } }
+    return refusalOf(() => mustAllowExec(shop.user, shop.store.view, sidecar))?.name
+  }
+  assert.equal(await judge('own', 'id-shop_net'), undefined)
+  assert.equal(await judge('foreign', 'id-zebra_net'), 'shop_vpn')
 })
