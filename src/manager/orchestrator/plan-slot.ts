@@ -71,6 +71,8 @@ export interface SlotView extends SlotContext {
   readonly isExcused: (task: Task) => boolean
   /** Asks the scheduler whether `task` would fit if `old` were gone. */
   readonly fitsInsteadOf: (task: Task, old: Task) => boolean
+  /** Returns the tasks that have joined this task's network namespace. */
+  readonly sidecarsOf?: (task: Task) => readonly Task[]
 }
 
 /** One thing that must happen in a slot. A slot's actions are written in one transaction. */
@@ -362,12 +364,14 @@ export function isDue(task: Task, nowMs: number): boolean {
  */
 export function promotionDelayMs(
   task: Task,
-  { tasks, nowMs, nodeOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf'>,
+  { tasks, nowMs, nodeOf, sidecarsOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf' | 'sidecarsOf'>,
 ): number {
   let delayMs = remainingMs(task.notBeforeMs, nowMs)
   for (const old of tasks) {
     if (!blocksSuccessor(old, nodeOf)) continue
-    const timeoutAtMs = stopBeginsMs(task, nodeOf(old.nodeId), nowMs) + stopTimeoutMs(old)
+    // The node stops the old task only after its sidecars.
+    const sidecarsMs = Math.max(0, ...(sidecarsOf?.(old) ?? []).map(stopTimeoutMs))
+    const timeoutAtMs = stopBeginsMs(task, nodeOf(old.nodeId), nowMs) + sidecarsMs + stopTimeoutMs(old)
     delayMs = Math.max(delayMs, remainingMs(timeoutAtMs, nowMs))
   }
   return delayMs

@@ -295,6 +295,7 @@ class ServiceLoop implements Loop {
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       isExcused: (task) => isExcused(tx, service, task),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(createTimedView(tx), task, old),
+      sidecarsOf: ({ id }) => tx.tasks.by('networkOwner', id),
     }
     const actions = 'nodeId' in slotId ? planGlobalSlot(view, view.nodeOf(slotId.nodeId)) : planSlot(view)
     for (const action of actions) {

@@ -83,6 +83,19 @@ test('a drain moves both, and the sidecar runs until the new owner is prepared',
   assert.notEqual(assertTogether(world), node)
 })
 
+test("a new owner waits for the old one during the sidecar's grace period", async () => {
+  const world = await deployPair(
+    { task: { ContainerSpec: { Image: 'vpn:1' } } },
+    { task: { ContainerSpec: { Image: 'app:1', StopGracePeriod: 120e9 } } },
+  )
+  for (const image of ['vpn:1', 'app:1']) world.behaviours.set(image, { stopMs: 120_000 })
+  await world.updateService('vpn', withImage('vpn:2'))
+  await world.run(110_000)
+  assert.deepEqual(world.running('vpn'), [], 'the old owner has yet to stop')
+  await world.run(30_000)
+  assertTogether(world)
+})
+
 test('an owner goes where its sidecar may run', async () => {
   for (const node of nodeIds) {
     const world = await deployPair({ sources: ['config'] }, { task: on(node) })
