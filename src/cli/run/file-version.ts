@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import type { Project } from '../../compose/project.js'
+import { findNetworkOwner } from '../../compose/stack/adapt/sidecars.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import type { Remarks } from '../../deploy/draft.js'
@@ -73,10 +74,12 @@ export async function withFileVersion(
         await awaitCompletion(api, getServiceName(dependency))
   }
 
-  const planOnly = { ...options, ...likeUp, services: [key], leaveData: options.replaced }
+  // The swarm accepts a sidecar only with its network owner, which may not be deployed yet.
+  const keys = [...new Set([key, findNetworkOwner(model, key)])]
+  const planOnly = { ...options, ...likeUp, services: keys, leaveData: options.replaced }
   return deploy(api, project, planOnly, async (calls, remarks, stack) => {
     const { changes } = await calls.plan()
-    const [spec = {}] = stack.services
+    const spec = stack.services.find(({ Name }) => Name === getServiceName(key)) ?? {}
     const planned = changes.find(({ kind, name }) => kind === 'service' && name === spec.Name)
     const differs = announce(key, spec, planned, remarks)
     const isNew = differs || [key, ...needed].some((serviceKey) => !deployed.has(getServiceName(serviceKey)))

@@ -4,7 +4,7 @@ import { SwarmError } from '../../model/errors.js'
 import { badLabel } from '../../model/labels/index.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import type { Service } from '../../model/objects.js'
-import { oneOffLabel } from '../../model/services/one-off.js'
+import { isOneOff, oneOffLabel } from '../../model/services/one-off.js'
 import { getServiceMode, isGlobal } from '../../model/services/service-mode.js'
 import { getNetworkOwnerName, isSidecar, networkModeLabel } from '../../model/services/sidecars.js'
 import { joinsProxyNetwork } from '../../model/services/sites.js'
@@ -51,7 +51,7 @@ export function validateSidecar(spec: ServiceSpec): void {
 export function checkSharedNetwork(tx: Tx, service: Service, before: ServiceSpec | undefined): void {
   const { Labels } = service.spec
   const [sidecar] = listSidecars(tx, service)
-  if (sidecar !== undefined) checkOwner(service, sidecar.spec.Name)
+  if (sidecar !== undefined) checkOwner(service, sidecar.spec)
 
   const name = getNetworkOwnerName(Labels)
   if (name === undefined) return checkOneOff(tx, service)
@@ -66,11 +66,11 @@ export function checkSharedNetwork(tx: Tx, service: Service, before: ServiceSpec
       networkModeLabel,
       `only an administrator can use the network of ${name}, because of its settings`,
     )
-  checkOwner(owner, service.spec.Name)
+  checkOwner(owner, service.spec)
 }
 
-function checkOwner({ spec }: Service, sidecarName: string): void {
-  const subject = `${spec.Name} shares its network with ${sidecarName}, so it`
+function checkOwner({ spec }: Service, sidecar: ServiceSpec): void {
+  const subject = `${spec.Name} shares its network with ${sidecar.Name}, so it`
   const ownerName = getNetworkOwnerName(spec.Labels)
   if (ownerName !== undefined)
     throw badLabel(
@@ -79,7 +79,8 @@ function checkOwner({ spec }: Service, sidecarName: string): void {
     )
   if (getServiceMode(spec) !== 'replicated')
     throw refusal('Mode', `${subject} must be a replicated service: remove its mode`)
-  checkOneTask(spec, subject)
+  // A one-off task joins any task of its owner, and need not follow that to the next one.
+  if (!isOneOff(sidecar)) checkOneTask(spec, subject)
 }
 
 /** Refuses a spec with which two tasks run at once. Two sidecars would compete for a port, and two owners for a sidecar. */

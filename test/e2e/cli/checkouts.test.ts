@@ -178,3 +178,22 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     await laptop.run('run web true')
   })
 })
+
+test('`run` of a sidecar starts its network owner, or joins one that updates start-first', async (t) => {
+  const skepd = await Skepd.start()
+  t.after(() => skepd.stop())
+  await skepd.request('POST', '/swarm/init', {
+    body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
+  })
+  const services = {
+    web: { image: 'web', ports: ['80'], deploy: { update_config: { monitor: '100ms' } } },
+    debug: { image: 'tools', network_mode: 'service:web', profiles: ['tools'] },
+  }
+  const COMPOSE_FILE = join(skepd.dir, 'compose.yaml')
+  writeFileSync(COMPOSE_FILE, JSON.stringify({ name: 'shop', services }))
+  for (const line of ['run debug true', 'deploy', 'run debug true']) {
+    const { code, stderr } = await skep({ skepd }, line.split(' '), { COMPOSE_FILE })
+    assert.equal(code, 0, `${line}: ${stderr}`)
+  }
+  assert.match((await skepd.request('GET', '/services/shop_web')).text, /"Order":"start-first"/)
+})

@@ -25,7 +25,7 @@ export const adaptSidecars: Adaptation = (model, report) =>
   })
 
 /** Follows `network_mode` to the service that has the network. `checkReferences` has rejected cycles. */
-function findNetworkOwner(model: ComposeModel, key: string): string {
+export function findNetworkOwner(model: Pick<ComposeModel, 'services'>, key: string): string {
   const [, other] = /^service:(.*)/.exec(model.services[key]?.network_mode ?? '') ?? []
   return other === undefined ? key : findNetworkOwner(model, other)
 }

@@ -10,7 +10,7 @@ const mode = { 'skep.network-mode': 'service:shop_vpn' }
 const sidecar = (parts: Parts = {}) =>
   shopService('shop_app', { ...parts, Labels: { ...mode, ...parts.Labels } })
 
-async function withOwner(parts: Parts = {}) {
+async function withOwner(parts: Parts & ServiceSpec = {}) {
   const shop = await Shop.open('label=skep.network-mode')
   await shop.write((tx) => tx.update('clusters', 'clusterid', { clusterVersion: latestClusterVersion }))
   return { shop, owner: await shop.addService(shopService('shop_vpn', parts)) }
@@ -75,4 +75,9 @@ test('a one-off task of a sidecar never gets a network of its own', async () => 
   const { 'skep.network-mode': _mode, ...Labels } = job.Labels ?? {}
   await assert.rejects(shop.addService({ ...job, Labels }), /upgrade skep/)
   await shop.addService(job)
+})
+
+test('a one-off task can join an owner that updates start-first', async () => {
+  const { shop } = await withOwner({ UpdateConfig: { Order: 'start-first' } })
+  await shop.addService(oneOffSpec({ spec: sidecar() }, { suffix: 'a', slot: 1, changes: {} }))
 })
