@@ -154,7 +154,8 @@ export function containerSuite(
       assert.equal(await findNamespace(second, 1), await findNamespace(owner, 2))
       await owner.shutdown(never)
       assert.equal((await second.containerStatus())?.pid, 0)
-      for (const controller of [first, second, owner]) await controller.remove(never)
+      // The managers delete old tasks in any order.
+      for (const controller of [owner, first, second]) await controller.remove(never)
     })
 
     it('have their CPU time and memory measured', async () => {

@@ -71,7 +71,7 @@ import { hasServerSocket, untilListening } from './listening.js'
 import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
-import { NetworkOwner } from './network-owner.js'
+import { NetworkOwner, removeSidecarContainers } from './network-owner.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 import { wasOomKilled } from './oom-kills.js'
 import { proxyConnections, stopAfterRequests } from './open-requests.js'
@@ -757,6 +757,7 @@ export class DockerController implements Controller {
       // The anonymous volumes that the task took over from an earlier one are mounted by name, so they need their own
       // removal. Keep them if the container is already gone, because a later task may still need them.
       const inherited = id === undefined || keepsVolumes ? [] : (this.#task.assignment?.inherited ?? [])
+      if (id !== undefined) await removeSidecarContainers(this.#host.api, this.#task.id, signal)
       while (id !== undefined) {
         try {
           await this.#host.api.removeContainer(id, signal, keepsVolumes)

@@ -24,6 +24,7 @@ import { Images, type ImagesOptions } from './images.js'
 import { systemHostLife, type HostLife } from './interruptions.js'
 import { KernelMeter } from './kernel-meter.js'
 import { LogLimits } from './log-limits.js'
+import { removeSidecarContainers } from './network-owner.js'
 import { EngineNetworks } from './networks.js'
 import { Owner, ownerLabel } from './owner.js'
 import { PrivateTmpfs } from './private-tmpfs.js'
@@ -162,9 +163,10 @@ export class DockerExecutor implements Executor {
     const { api, files, networks } = this.#host
     try {
       const { Config } = await api.inspectContainer(containerId)
+      const taskId = Config.Labels?.[taskIdLabel]
+      if (taskId !== undefined) await removeSidecarContainers(api, taskId)
       // No manager has asked for this removal, so the container's anonymous volumes may have data.
       await api.removeContainer(containerId, undefined, true)
-      const taskId = Config.Labels?.[taskIdLabel]
       if (taskId !== undefined && taskId !== '') await files.remove(taskId)
       await this.#host.socketMounts?.removeTaskSockets((id) => id === taskId)
       await networks.tidy()

@@ -1,3 +1,4 @@
+import { tolerating } from '../../../client/client.js'
 import type { ContainerInspect } from '../../../client/responses.js'
 import type { Env } from '../../../env/env.js'
 import { parseTime } from '../../../model/text/time.js'
@@ -24,6 +25,8 @@ interface OwnerHost {
  * new network namespace, and leaves the sidecar in the old one.
  */
 const ownerStartLabel = 'com.docker.skep.network-owner-start'
+/** A label of a sidecar's container, with the ID of the owner's task. */
+const ownerTaskLabel = 'com.docker.skep.network-owner'
 
 /** The container whose network namespace a sidecar joins. */
 export class NetworkOwner {
@@ -42,7 +45,7 @@ export class NetworkOwner {
     if (!isUsable(owner)) throw ownerEndedError()
     return {
       ...body,
-      Labels: { ...body.Labels, [ownerStartLabel]: owner.State.StartedAt },
+      Labels: { ...body.Labels, [ownerTaskLabel]: this.#taskId, [ownerStartLabel]: owner.State.StartedAt },
       HostConfig: { ...body.HostConfig, NetworkMode: `container:${owner.Id}` },
     }
   }
@@ -87,6 +90,20 @@ export class NetworkOwner {
       throw isNotFound(error) ? ownerEndedError() : error
     }
   }
+}
+
+/**
+ * On Podman, removes the containers that have joined a task's network, because Podman would refuse to remove the task's
+ * own. Their anonymous volumes stay, because a later task may need them.
+ */
+export async function removeSidecarContainers(
+  api: EngineApi,
+  ownerTaskId: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (api.engine.kind !== 'podman') return
+  for (const { Id } of await api.listContainers({ label: [`${ownerTaskLabel}=${ownerTaskId}`] }))
+    await tolerating([404], api.removeContainer(Id, signal, true))
 }
 
 /** Whether the owner runs and will keep running. The agent stops an unhealthy container. */
