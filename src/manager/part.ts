@@ -3,7 +3,7 @@
 
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
-import type { IoEnv } from '../env/io.js'
+import type { Files, IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { Node } from '../model/objects.js'
 import type { Traffic } from '../model/services/sites.js'
@@ -34,6 +34,11 @@ export interface ManagerPart extends ProblemPart, ControlPart {
    * leadership.
    */
   deploymentCheck?(manager: ManagerContext): DeploymentCheck
+  /**
+   * Starts work that runs on every manager, whether it leads or not.
+   * @returns a function that ends the work, and never rejects.
+   */
+  observe?(manager: ManagerContext, disk: ManagerDisk): () => Promise<void>
   /** The handlers of calls from nodes. */
   calls?(server: ManagerCallServer): readonly Handler[]
   /** Wraps the writes on the manager that the client talks to, before they go to the leader. */
@@ -48,6 +53,12 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   readonly fetchFiles?: FetchFiles
   /** Watches whether the swarm has a leader, so that users can be notified if it has none. */
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
+}
+
+/** Where a feature keeps a manager's own files. A demotion deletes them, and backups leave them out. */
+export interface ManagerDisk {
+  readonly files: Files
+  readonly directory: string
 }
 
 export interface SiteTraffic {

@@ -1,9 +1,10 @@
 import { Type } from 'typebox'
 import { addSeries } from '../series.js'
 import type { Spec } from '../../model/spec/index.js'
+import { Id, Time } from '../../wire/bounds.js'
 import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 
-/** The interval between samples in a node's CPU and memory history, which covers one hour. */
+/** The interval between a node's samples. `usageCall` returns those of one hour. */
 export const usageStepMs = 15_000
 export const usageSteps = 240
 export const stepsPerMinute = 60_000 / usageStepMs
@@ -43,3 +44,85 @@ export function sumOfSeries(parts: readonly UsageSeries[]): UsageSeries {
   const sum = (key: keyof UsageSeries) => addSeries(parts.map((part) => part[key]))
   return { nanoCpus: sum('nanoCpus'), memoryBytes: sum('memoryBytes') }
 }
+
+export type Metric = keyof NodeHistory['series']
+
+/** The most steps that a graph has. */
+export const maxSteps = 360
+/** How many of its starts a node remembers. */
+export const maxStarts = 100
+
+const Steps = Type.Array(Type.Union([Amount, Type.Null()]), { maxItems: maxSteps })
+/** A start of skepd, except for the node's first. */
+export const StartSchema = Type.Object({ atMs: Time, isReboot: Type.Boolean() })
+export type Start = Spec<typeof StartSchema>
+
+const HistoryRequestSchema = Type.Object({
+  range: Type.Object({
+    startMs: Time,
+    stepMs: Type.Integer({ minimum: usageStepMs }),
+    steps: Type.Integer({ minimum: 0, maximum: maxSteps }),
+  }),
+  /** The manager's clock. All times of the request and the reply are by this clock, even if the node's differs. */
+  nowMs: Time,
+  serviceIds: Type.Array(Type.String()),
+  /** Whether CPUs, memory and disk are those of the whole node. Otherwise, each series is the services' total. */
+  isWholeNode: Type.Boolean(),
+})
+export type HistoryRequest = Spec<typeof HistoryRequestSchema>
+
+const NodeHistorySchema = Type.Object({
+  series: Type.Object({
+    nanoCpus: Steps,
+    memoryBytes: Steps,
+    diskBytes: Steps,
+    requests: Steps,
+    errors: Steps,
+  }),
+  /** The peaks and totals of each service in the range. */
+  services: Type.Array(
+    Type.Object({ id: Id, peakNanoCpus: Amount, peakMemoryBytes: Amount, requests: Amount, errors: Amount }),
+  ),
+  starts: Type.Array(StartSchema, { maxItems: maxStarts }),
+})
+export type NodeHistory = Spec<typeof NodeHistorySchema>
+
+/** Asks a node for a part of its last week. Skep 0.1.0 does not know this call. */
+export const historyCall = defineNodeCall({
+  name: 'read-usage-history',
+  request: HistoryRequestSchema,
+  reply: NodeHistorySchema,
+  limits: { requestBytes: megabytes, replyBytes: megabytes, timeoutMs: 5000, perPeer: 4 },
+})
+
+/** How many marks a manager keeps. */
+export const maxMarks = 2000
+
+/** Something that has happened, as a manager has recorded it. All times are Unix ms. */
+export const MarkSchema = Type.Object({
+  kind: Type.Enum(['deployment', 'crash', 'problem']),
+  /** Names what has happened. It is the same on every manager, and for each repetition. */
+  key: Type.String(),
+  /** The first and the last of a series of crashes, or when a problem was first and last seen. */
+  firstMs: Time,
+  lastMs: Time,
+  count: Type.Integer({ minimum: 1 }),
+  /** Set for a problem that the manager found at its last check. */
+  isOpen: Type.Optional(Type.Boolean()),
+  text: Type.String(),
+  /** The text for viewers and deployers. Without it, they do not see the mark. */
+  restrictedText: Type.Optional(Type.String()),
+  stack: Type.Optional(Type.String()),
+  /** Empty if the mark is about a whole stack, a node or the swarm. The service that is to blame comes first. */
+  services: Type.Array(Type.Object({ id: Type.String(), name: Type.String() })),
+  nodeId: Type.Optional(Type.String()),
+})
+export type Mark = Spec<typeof MarkSchema>
+
+/** Asks a manager for its marks that reach into a period. Skep 0.1.0 does not know this call. */
+export const marksCall = defineNodeCall({
+  name: 'read-usage-marks',
+  request: Type.Object({ sinceMs: Time, untilMs: Time }),
+  reply: Type.Array(MarkSchema, { maxItems: maxMarks }),
+  limits: { requestBytes: kilobytes, replyBytes: 4 * megabytes, timeoutMs: 5000, perPeer: 4 },
+})

@@ -1,9 +1,10 @@
 import type { Feature } from '../feature.js'
 
-/** Measures the CPU and memory of nodes and tasks. */
+/** Measures what nodes and tasks use, and keeps a week of it, with marks for what has happened. */
 export const usage: Feature = {
-  worker: async () => (await import('./worker/sampler.js')).usageOnWorker,
-  routes: async () => (await import('./routes.js')).registerUsageRoute,
+  manager: async () => (await import('./manager/mark-recorder.js')).usageOnManager,
+  worker: async () => (await import('./worker/index.js')).usageOnWorker,
+  routes: async () => (await import('./routes.js')).registerUsageRoutes,
   metrics: async () => (await import('./metrics.js')).usageMetrics,
   commands: {
     usage: async () => (await import('./cli/command.js')).usageCommand,

@@ -1,6 +1,6 @@
 import { nanosPerCpu, nodeLabelNames, type Collector } from '../../daemon/metrics/collector.js'
 import { stackLabel } from '../../model/stacks/stack.js'
-import { UsageSampler } from './worker/sampler.js'
+import { findNodeUsage } from './node-usage.js'
 
 const ofTask = [...nodeLabelNames, 'service', 'stack', 'slot', 'task_id'] as const
 
@@ -46,7 +46,7 @@ export const usageMetrics: Collector = (gauge, counter) => {
   }
 
   return async (env, { swarm, daemon }) => {
-    const usage = swarm.workerParts.map(({ shared }) => shared).find((part) => part instanceof UsageSampler)
+    const usage = findNodeUsage(swarm.workerParts)?.sampler
     const sample = await usage?.sample().catch((error: unknown) => {
       env.log.debug({ err: error }, 'the metrics lack the use of CPU and memory')
     })

@@ -1,12 +1,34 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
+import { badRequest } from '../../model/errors.js'
+import { parseTime } from '../../model/text/time.js'
+import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
-import { usageOperation } from '../../routes/schema/usage.js'
+import { usageHistoryOperation, usageOperation } from '../../routes/schema/usage.js'
 import { selectServices } from '../../routes/status.js'
 import { serve } from '../../routes/serve.js'
 
-/** The route behind `skep usage` and the dashboard's charts. */
-export function registerUsageRoute(app: FastifyInstance): void {
+const dayMs = 86_400_000
+
+/** The routes behind `skep usage` and the dashboard's charts. */
+export function registerUsageRoutes(app: FastifyInstance, { env }: RouteContext): void {
+  serve(app, usageHistoryOperation, async ({ access, query }, reply) => {
+    const untilMs = parseTimeParameter('until', query.until) ?? env.nowMs()
+    const sinceMs = parseTimeParameter('since', query.since) ?? untilMs - dayMs
+    if (sinceMs >= untilMs) throw badRequest('since must be before until, which is now by default')
+    const { view } = await access.manager()
+    const { name = '', node = '' } = query
+    const selection = {
+      sinceMs,
+      untilMs,
+      name,
+      services: selectServices(view, name),
+      node: node === '' ? undefined : findNode(view, node),
+    }
+    const { collectHistory } = await import('./manager/collect-history.js')
+    return sendJson(reply, await collectHistory(env, access, view, selection))
+  })
+
   serve(app, usageOperation, async ({ access, query }, reply) => {
     const { view, wholeView, parts } = await access.manager()
     const { name = '', node = '' } = query
@@ -34,4 +56,11 @@ export function registerUsageRoute(app: FastifyInstance): void {
       warnings: [...usage.warnings, ...(traffic?.warnings ?? [])],
     })
   })
+}
+
+function parseTimeParameter(name: string, text = ''): number | undefined {
+  if (text === '') return undefined
+  const ms = parseTime(text)
+  if (ms === undefined) throw badRequest(`${name} must be a time, such as 2027-01-31T09:30:00Z`)
+  return ms
 }

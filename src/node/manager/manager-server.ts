@@ -61,6 +61,7 @@ export class ManagerServer {
   readonly #leader: LeaderCalls
   readonly #tunnels: Tunnels
   readonly #stopped = new AbortController()
+  #stopObservers: readonly (() => Promise<void>)[] = []
 
   private constructor(
     manager: Manager,
@@ -127,6 +128,8 @@ export class ManagerServer {
       if (raftStore.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
       started = new ManagerServer(manager, raftStore, { server, leader, tunnels, getCallee, state, listen })
+      const disk = { files: env.files, directory: directory.managerFiles }
+      started.#stopObservers = parts.flatMap((part) => part.observe?.(manager, disk) ?? [])
       return started
     } catch (error) {
       await server.close()
@@ -166,7 +169,7 @@ export class ManagerServer {
   async stop(): Promise<void> {
     this.#stopped.abort()
     try {
-      await this.raftStore.handOver()
+      await Promise.all([this.raftStore.handOver(), ...this.#stopObservers.map((stop) => stop())])
       await this.manager.stop()
       await this.raftStore.close()
     } finally {

@@ -58,11 +58,16 @@ export class SwarmDirectory {
 
   /** Returns the path of a backup's temporary database copy. See `removeLeftovers`. */
   backupCopy(id: string): string {
-    return join(dirname(this.managerDatabase), `${copyPrefix}${id}.db`)
+    return join(this.managerFiles, `${copyPrefix}${id}.db`)
+  }
+
+  /** The directory of the files that only managers have. */
+  get managerFiles(): string {
+    return join(this.path, 'raft')
   }
 
   get managerDatabase(): string {
-    return join(this.path, 'raft', 'manager.db')
+    return join(this.managerFiles, 'manager.db')
   }
 
   /** The directory of the ballast: files that reserve disk space, and that skepd deletes when the disk is full. */
@@ -115,7 +120,7 @@ export class SwarmDirectory {
   }
 
   create(): void {
-    for (const directory of [this.certificates, dirname(this.managerDatabase), dirname(this.workerDatabase)])
+    for (const directory of [this.certificates, this.managerFiles, dirname(this.workerDatabase)])
       this.#files.makeDirectory(directory)
   }
 
@@ -159,14 +164,14 @@ export class SwarmDirectory {
 
   /** Deletes temporary database copies that were left behind by a crash during a backup. */
   async removeLeftovers(): Promise<void> {
-    const directory = dirname(this.managerDatabase)
+    const directory = this.managerFiles
     for (const name of this.#files.list(directory).filter((entry) => entry.startsWith(copyPrefix)))
       await this.#files.remove(join(directory, name))
   }
 
   /** Removes the files that only managers have, after a demotion. */
   removeManagerFiles(): Promise<void> {
-    return this.#files.remove(dirname(this.managerDatabase))
+    return this.#files.remove(this.managerFiles)
   }
 
   /** Empties the directory after this node has left its swarm. */

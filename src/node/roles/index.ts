@@ -158,4 +158,6 @@ export async function leaveRoles({
   await worker.agent.leave()
   await manager.stop()
   worker.closeTunnels()
+  // The caller deletes the swarm's directory, so no write may be in progress.
+  for (const part of worker.parts) await part.save?.()
 }

@@ -58,6 +58,7 @@ export class WorkerRole {
         delete: (failure) => this.agent.sink.delete(failure),
       },
       tasks: () => this.agent.tasks,
+      countTraffic: () => this.parts.find((part) => part.proxies)?.proxies?.countTraffic() ?? new Map(),
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }
     this.parts = options.parts.map((newPart) => newPart(context))

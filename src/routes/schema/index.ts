@@ -20,7 +20,7 @@ import { probeOperation, trafficOperation, visitorsOperation } from './sites.js'
 import { stackOperations } from './stacks.js'
 import { statusOperations } from './status.js'
 import { systemOperations } from './system.js'
-import { usageOperation } from './usage.js'
+import { usageHistoryOperation, usageOperation } from './usage.js'
 import { volumeOperations } from './volumes.js'
 import { watchOperation, type execSocket } from './watch.js'
 import type { relayedRoutes } from './engine/routes.js'
@@ -66,6 +66,7 @@ export const operations = [
   ...Object.values(systemOperations),
   ...Object.values(taskOperations),
   usageOperation,
+  usageHistoryOperation,
   ...Object.values(volumeOperations),
   watchOperation,
 ] as const

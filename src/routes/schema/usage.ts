@@ -1,7 +1,7 @@
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { nodeRef } from './objects.js'
 import { operation } from './operation.js'
-import { optional, responseStruct } from './response.js'
+import { nullable, openEnum, optional, responseStruct, time } from './response.js'
 
 const ResourceUsageSchema = responseStruct(
   'ResourceUsage',
@@ -113,4 +113,80 @@ export const usageOperation = operation({
   },
   responses: { 200: { description: 'What is used.', schema: UsageSchema } },
   errors: [404],
+})
+
+const series = (unit: string, description: string) =>
+  list(nullable(int64(`${unit} Null if no node has measured it.`)), description)
+
+const ServiceHistorySchema = responseStruct(
+  'ServicePeaks',
+  {
+    serviceId,
+    serviceName: text('Name of the service.'),
+    peakNanoCpus: int64('Its highest use of CPUs in one step on one node, in billionths of a CPU.'),
+    peakMemoryBytes: int64('Its highest use of memory on one node.'),
+    requests: int64('All requests of its visitors.'),
+    errors: int64('Those that have failed.'),
+  },
+  'What a service has used in the whole period.',
+)
+
+const UsageMarkSchema = responseStruct(
+  'UsageMark',
+  {
+    kind: openEnum(
+      ['deployment', 'crash', 'restart', 'problem'],
+      'A `deployment` of a stack or a change of a service, a `crash` of a task, a `restart` of a host or its daemon, or a `problem` of the status.',
+    ),
+    at: time('When it happened or began. That may be before `start`.'),
+    until: optional(time('The last crash of a series, or when a problem that is over was last seen.')),
+    ongoing: flag('The problem still exists.'),
+    count: int64('The number of crashes in a series. 1 for the other kinds.'),
+    text: text('What happened, for people. For a series, it describes the first crash.'),
+    stackName: optional(text('The stack that it concerns.')),
+    serviceId: optional(text('The service that it concerns. It may no longer exist.')),
+    serviceName: optional(text('Name of that service.')),
+    nodeId: optional(text('The node that it concerns.')),
+  },
+  'Something that has happened in the period.',
+)
+export type UsageMark = Spec<typeof UsageMarkSchema>
+
+const UsageHistorySchema = responseStruct(
+  'UsageHistory',
+  {
+    start: time('When the first step begins.'),
+    stepSeconds: int64('The length of each step. It grows with the length and the age of the period.'),
+    nanoCpus: series('Billionths of a CPU.', 'Average use of CPUs in each step.'),
+    memoryBytes: series('Bytes.', 'The sum of each node’s highest use of memory in each step.'),
+    diskBytes: series('Bytes.', 'The used part of the disks. Empty with `name`.'),
+    requests: series('A count.', 'Requests of visitors in each step. Empty with `node`, or without a site.'),
+    errors: series('A count.', 'Those that have failed, as in `Visitors`.'),
+    services: list(ServiceHistorySchema, 'The services that have used anything, sorted by name.'),
+    marks: list(UsageMarkSchema, 'Oldest first.'),
+    warnings: texts('The reasons why values or marks are missing.'),
+  },
+  'The use of CPUs, memory and disks, and the traffic, with what happened meanwhile. Each series is the sum of the services that `name` selects, or else of the nodes.',
+)
+export type UsageHistory = Spec<typeof UsageHistorySchema>
+
+export const usageHistoryOperation = operation({
+  route: 'GET /skep/v1/usage/history',
+  role: 'view',
+  tag: 'Status',
+  id: 'UsageHistory',
+  stability: 'experimental',
+  summary: 'Get up to a week of usage, traffic and events',
+  description:
+    'Each node keeps its own measurements, so those of a node that is down are missing until it is back.',
+  query: {
+    name: text('Only this service or stack.'),
+    node: text('Only this node. An ID or a name.'),
+    since: text(
+      'An RFC 3339 time. The default is a day before `until`. The period begins no earlier than the history, or than the swarm.',
+    ),
+    until: text('An RFC 3339 time. The default is now.'),
+  },
+  responses: { 200: { description: 'The history.', schema: UsageHistorySchema } },
+  errors: [400, 404],
 })

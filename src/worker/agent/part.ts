@@ -4,7 +4,7 @@ import type { FailureSink } from '../../env/error-boundary.js'
 import type { IoEnv } from '../../env/io.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import type { NetworkTables } from '../../model/networks/data-path.js'
-import type { Sites } from '../../model/services/sites.js'
+import type { Sites, Traffic } from '../../model/services/sites.js'
 import type { NodeDescription } from '../../model/spec/node-spec.js'
 import type { Callee, Handler } from '../../wire/rpc/index.js'
 import type { ContainerCache } from '../engine/container-cache.js'
@@ -26,7 +26,7 @@ export interface WorkerPart {
   calls(volumes: NodeVolumes): readonly Handler[]
   /** Called once the agent has resumed its tasks. */
   start?(): void
-  /** Called when skepd stops, but not when the node leaves. Never rejects. */
+  /** Called last when skepd stops or the node leaves. The part must write no file afterwards. Never rejects. */
   save?(): Promise<void>
   /** Stores built images, and fetches images from other nodes. */
   readonly images?: StoredImages & { readonly request: NonNullable<Dependencies['requestImage']> }
@@ -60,6 +60,8 @@ export interface WorkerContext extends PartHost {
   /** Receives the feature's unexpected errors (see `ErrorBoundary`), which then appear in the node's status. */
   readonly sink: FailureSink
   readonly tasks: () => Iterable<TaskManager>
+  /** See `ProxyRoutes.countTraffic`. Empty in a build without proxies. */
+  readonly countTraffic: ProxyRoutes['countTraffic']
   /** Rejects while a task on this node may still use the cluster volume. See `Worker.requireUnused`. */
   readonly requireUnused: (
     volumeId: string,
@@ -106,6 +108,8 @@ export interface ProxyRoutes {
   ready(signal: AbortSignal): Promise<void>
   /** Returns the object through which skepd configures and queries one proxy's container. */
   link(container: ProxyContainer): ProxyLink
+  /** Returns each site's requests since this node has begun to serve it, by service ID. */
+  countTraffic(): ReadonlyMap<string, Traffic>
   /** Called when the agent no longer manages its tasks. */
   close(): void
 }

@@ -28,7 +28,7 @@ const session = words(`
   SecretCreate SecretList SecretInspect SecretUpdate
   ConfigCreate ConfigList ConfigInspect ConfigUpdate
   NetworkCreate NetworkList NetworkInspect NetworkDiff ServiceCreate
-  TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage PrunePlan Prune
+  TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage UsageHistory PrunePlan Prune
   ServiceUpdate ServiceList ServiceInspect
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServicePlan ServiceRollbackPlan
   ServiceRollback RebalancePlan Rebalance SystemEvents ServiceDelete

@@ -44,6 +44,7 @@ const requests: readonly HttpSample[] = [
   { line: `POST /exec/${execId}/start`, body: {}, headers: upgrade },
   { line: `GET /skep/v1/exec/${execId}/ws`, messages: [] },
   { line: 'GET /skep/v1/usage' },
+  { line: 'GET /skep/v1/usage/history' },
   { line: 'GET /skep/v1/volumes' },
   { line: 'GET /skep/v1/doctor?all=true' },
   { line: 'POST /skep/v1/volumes/use?volume=data&node=evil' },

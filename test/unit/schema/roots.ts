@@ -17,7 +17,7 @@ import type {
   trafficHourCall,
   visitsCall,
 } from '../../../src/features/https/calls.js'
-import type { usageCall } from '../../../src/features/usage/calls.js'
+import type { historyCall, marksCall, usageCall } from '../../../src/features/usage/calls.js'
 import type { volumeCalls, volumeRemovedCall } from '../../../src/wire/calls/volume-calls.js'
 import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
@@ -69,7 +69,7 @@ export interface Roots {
     images: NodeCalls<
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }
     >
-    usage: NodeCalls<{ read: typeof usageCall }>
+    usage: NodeCalls<{ read: typeof usageCall; history: typeof historyCall; marks: typeof marksCall }>
     sites: NodeCalls<{
       probe: typeof probeCall
       traffic: typeof trafficCall

@@ -15,6 +15,7 @@ import {
   type ChainAndKey,
   type UrlPrefix,
   type Sites,
+  type Traffic,
 } from '../../../model/services/sites.js'
 import { isLive } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -93,6 +94,10 @@ export class Proxies implements ProxyRoutes {
     if (sites === undefined) this.#freezes.stop()
     else this.#freezes.start()
     this.#onChange()
+  }
+
+  countTraffic(): ReadonlyMap<string, Traffic> {
+    return new Map(this.meter.totals.map(({ serviceId, total }) => [serviceId, total]))
   }
 
   setSilent(nodeIds: ReadonlySet<string>): void {

@@ -55,8 +55,8 @@ export class TrafficMeter {
   }
 
   /** Each site's counts since this node has begun to serve it. */
-  get totals(): Iterable<{ readonly name: string; readonly total: Visits }> {
-    return Array.from(this.#sites.values(), ({ name, hour }) => ({ name, total: hour.total }))
+  get totals(): readonly { readonly serviceId: string; readonly name: string; readonly total: Visits }[] {
+    return Array.from(this.#sites, ([serviceId, { name, hour }]) => ({ serviceId, name, total: hour.total }))
   }
 
   /** Sets the sites to count. Sampling stops while there are none. */

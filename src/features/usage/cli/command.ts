@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { formatTable } from '../../../cli/table.js'
 import { splitIntoChunks } from '../../../env/chunks.js'
@@ -8,38 +8,56 @@ import { call } from '../../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../../../cli/flags.js'
 import { isStdoutOpen, redraw } from '../../../cli/output.js'
 import type { ResourceUsage, Usage } from '../../../routes/schema/usage.js'
+import { parseMomentMs } from '../../../cli/times.js'
+import { env } from '../../../cli/env.js'
+import { formatTime } from '../../../model/text/time.js'
+import { drawBars, cpusText, formatHistory } from './history-text.js'
 import { connect } from '../../../cli/target.js'
 
 const watchIntervalMs = 3000
 
-const bars = '▁▂▃▄▅▆▇█'
+const parseMoment = (text: string) => formatTime(parseMomentMs(text, env.nowMs()))
 
 export const usageCommand = new Command('usage')
   .summary('Show the CPUs, memory and disk that nodes, services and tasks use')
   .description(
     `Shows what each node and service uses, beside its reservations and limits, and a chart of the last hour. With a
-service, a stack or --node, it shows their tasks. Run it on a manager.`,
+service, a stack or --node, it shows their tasks. With --since, it shows up to a week instead, with the deployments,
+crashes, restarts and problems of that time. Run it on a manager.`,
   )
   .argument('[SERVICE|STACK]')
   .option('--node <NODE>', 'Show only this node and its tasks', nonEmpty)
-  .option('-w, --watch', 'Stay, and show new values every few seconds')
+  .option('--since <TIME>', 'Show the history from a time or an age, such as 12h or 7d', parseMoment)
+  .option('--until <TIME>', 'End the history at a time or an age', parseMoment)
+  .addOption(
+    new Option('-w, --watch', 'Stay, and show new values every few seconds').conflicts(['since', 'until']),
+  )
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or the response of /skep/v1/usage'))
-  .action(async (wanted = '', { node = '', watch, format }) => {
+  .addOption(formatOption('Text for people, or the response of /skep/v1/usage or /skep/v1/usage/history'))
+  .action(async (wanted = '', { node = '', since, until, watch, format }) => {
     const api = connect()
     const name = await findScope(api, wanted)
 
+    if (since !== undefined || until !== undefined) {
+      const history = await call(api, 'GET /skep/v1/usage/history', { query: { name, node, since, until } })
+      printAs(format, history, formatHistory(history))
+      warnOfMissing(history)
+      return
+    }
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const usage = await call(api, 'GET /skep/v1/usage', { query: { name, node } })
       if (watch && process.stdout.isTTY) redraw(process.stdout, 'screen')
       printAs(format, usage, formatUsage(usage, { name, node }))
-      for (const warning of usage.warnings) console.error(`WARNING: values are missing: ${warning}`)
+      warnOfMissing(usage)
       if (!watch) return
     }
   })
 
+function warnOfMissing({ warnings }: Pick<Usage, 'warnings'>): void {
+  for (const warning of warnings) console.error(`WARNING: values are missing: ${warning}`)
+}
+
 const headings = (limit: string) => ['CPUS', 'RESERVED', limit, 'MEMORY', 'RESERVED', limit]
-const cpusText = (nanoCpus: number) => (nanoCpus / 1e9).toFixed(2)
 
 /**
  * Formats the output of `skep usage`.
@@ -94,10 +112,8 @@ function cells({ nanoCpus, memoryBytes }: Record<'nanoCpus' | 'memoryBytes', Res
 function charts({ stepSeconds, nanoCpus, memoryBytes }: Usage['history']): readonly string[] {
   if (nanoCpus.length === 0) return []
   const chart = (series: readonly number[], text: (amount: number) => string) => {
-    const peak = Math.max(...series)
     const minutes = splitIntoChunks(series.toReversed(), 60 / stepSeconds).map((steps) => Math.max(...steps))
-    const line = minutes.map((value) => bars.charAt(Math.round((value / (peak || 1)) * (bars.length - 1))))
-    return [text(peak), line.reverse().join('')]
+    return [text(Math.max(...series)), drawBars(minutes.reverse())]
   }
   return formatTable([
     ['', 'PEAK', `LAST ${Math.ceil((nanoCpus.length * stepSeconds) / 60)} MIN`],

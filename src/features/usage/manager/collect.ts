@@ -11,7 +11,7 @@ import { mapLimit } from '../../../env/map-limit.js'
 import type { ResourceUsage, Usage } from '../../../routes/schema/usage.js'
 
 /** How many nodes to query at once. More concurrent TLS handshakes would delay each other until they time out. */
-const nodesAtOnce = 32
+export const nodesAtOnce = 32
 
 type NodeAccess = Pick<SwarmBackend, 'getCallee'>
 

@@ -1,72 +1,48 @@
-import { join } from 'node:path'
 import type { Env } from '../../../env/env.js'
-import { groupBy } from '../../../env/group-by.js'
 import type { DiskSpace } from '../../../env/io.js'
+import { getOrInsert } from '../../../env/maps.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { handle } from '../../../wire/rpc/index.js'
-import type { NewWorkerPart } from '../../../worker/agent/part.js'
+import type { WorkerContext } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../worker/executor/interface.js'
 import { measurable, type Counters, type Meter, type Reading } from '../../../worker/executor/meter.js'
-import { stepsPerMinute, usageCall, usageStepMs, usageSteps, type UsageReport } from '../calls.js'
-import { savedUsageShape, UsageHistory, type SavedUsage, type Use } from './history.js'
+import { stepsPerMinute, sumOfSeries, usageStepMs, usageSteps, type UsageReport } from '../calls.js'
+import { SampleHistory, wholeNode, type Values } from '../history.js'
+import type { Sample, Sampler } from '../node-usage.js'
 
 /** A reading younger than this is reused. That limits the cost of frequent requests, and avoids noisy CPU rates. */
 export const minReadingGapMs = 2000
+/**
+ * A late sample counts for all steps since the one before, as when a host is short of memory and hardly runs. After
+ * more steps than this, the clock has probably been set, and the history gets a gap.
+ */
+export const maxFilledSteps = 30 * stepsPerMinute
 
 type LocalTasks = () => Iterable<Pick<TaskManager, 'task' | 'status'>>
+type Use = UsageReport['node']
+type TrafficTotals = ReturnType<WorkerContext['countTraffic']>
 
-export interface Sample {
-  readonly reading: Reading
-  readonly tasks: readonly AssignedTask[]
-}
-
-export const usageOnWorker: NewWorkerPart = ({ env, executor, tasks, stopping, swarmDirectory }) => {
-  const sampler = new UsageSampler(env, executor.meter, tasks)
-  stopping.addEventListener('abort', () => sampler.stop())
-  const report = handle(usageCall, ({ serviceIds }) => sampler.report(serviceIds))
-  // Only the charts need this file, so neither a damaged file nor a full disk may stop the node.
-  const path = join(swarmDirectory, 'usage.json')
-  const warn = (error: unknown) => env.log.warn({ err: error }, 'cannot keep the history of CPU and memory')
-  try {
-    const saved = savedUsageShape.parse(env.files.read(path) ?? '')
-    if (saved !== undefined) sampler.restore(saved)
-  } catch (error) {
-    warn(error)
-  }
-  return {
-    calls: () => [report],
-    start: () => stopping.aborted || sampler.start(),
-    async save() {
-      const { saved } = sampler
-      if (saved.node.memoryBytes.length > 0)
-        await env.files.write(path, JSON.stringify(saved), 0o600).catch(warn)
-    },
-    shared: sampler,
-  }
-}
-
-/**
- * Measures the CPU and memory usage of this node and its tasks, and keeps an hour of history in memory.
- */
-export class UsageSampler {
+/** Measures what this node and its tasks use, and adds it to `history`. */
+export class UsageSampler implements Sampler {
+  readonly history = new SampleHistory()
   readonly #env: Env
   readonly #meter: Meter
   readonly #tasks: LocalTasks
-  readonly #history = new UsageHistory()
+  readonly #countTraffic: () => TrafficTotals
   readonly #samples = new SerialQueue()
   #latest: Sample | undefined
   #beforeLatest: Reading | undefined
-  /** The counter values when the history was last updated. The next data point is measured against them. */
-  #recorded: Reading | undefined
-  #steps = 0
-  #diskHistory: readonly number[] = []
+  /** The counters when the history was last updated, and the number of that step since the Unix epoch. */
+  #recorded: { readonly reading: Reading; readonly traffic: TrafficTotals; readonly step: number } | undefined
+  #rounds = 0
+  #disk: DiskSpace | undefined
   #cancelStep: () => void = () => undefined
 
-  constructor(env: Env, meter: Meter, tasks: LocalTasks) {
+  constructor(env: Env, meter: Meter, tasks: LocalTasks, countTraffic = (): TrafficTotals => new Map()) {
     this.#env = env
     this.#meter = meter
     this.#tasks = tasks
+    this.#countTraffic = countTraffic
   }
 
   /** Starts sampling usage periodically for the history. */
@@ -76,18 +52,6 @@ export class UsageSampler {
       // Logs only at debug level, because users see the same error when they request a usage report.
       this.#env.log.debug({ err: error }, 'cannot measure the use of CPU and memory')
     })
-  }
-
-  get saved(): SavedUsage {
-    return { ...this.#history.saved, diskHistory: this.#diskHistory, savedAtMs: this.#env.nowMs() }
-  }
-
-  /** Continues the history of an earlier run, unless all of it is too old. */
-  restore(saved: SavedUsage): void {
-    const missedSteps = Math.floor((this.#env.nowMs() - saved.savedAtMs) / usageStepMs)
-    if (missedSteps >= usageSteps) return
-    this.#history.restore(saved, missedSteps)
-    if (missedSteps < stepsPerMinute) this.#diskHistory = saved.diskHistory ?? []
   }
 
   stop(): void {
@@ -128,30 +92,95 @@ export class UsageSampler {
       node,
       tasks: Array.from(tasks, ([id, use]) => ({ id, ...use })),
       ...(disk !== undefined && { disk: { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes } }),
-      history: this.#history.read(serviceIds),
-      diskHistory: this.#diskHistory,
+      ...this.#readLastHour(serviceIds ?? [wholeNode]),
     }
+  }
+
+  /** These series have no times, and cannot show a gap. They begin with the first sample, and end with the last. */
+  #readLastHour(subjects: readonly string[]): Pick<UsageReport, 'history' | 'diskHistory'> {
+    const lastStep = this.#recorded?.step ?? this.#findEndedStep()
+    const hour = {
+      startMs: (lastStep + 1 - usageSteps) * usageStepMs,
+      stepMs: usageStepMs,
+      steps: usageSteps,
+    }
+    const parts = subjects
+      .filter((subject) => this.history.has(subject))
+      .map((subject) => {
+        const read = (metric: 'nanoCpus' | 'memoryBytes') =>
+          this.history.read(subject, metric, hour).map((value) => value ?? 0)
+        const memoryBytes = read('memoryBytes')
+        const first = memoryBytes.findIndex((bytes) => bytes > 0)
+        const start = first === -1 ? usageSteps : first
+        return { nanoCpus: read('nanoCpus').slice(start), memoryBytes: memoryBytes.slice(start) }
+      })
+    const disk = this.history
+      .read(wholeNode, 'diskBytes', hour)
+      .filter((_, step) => (step + 1) % stepsPerMinute === 0)
+    return { history: sumOfSeries(parts), diskHistory: disk.slice(disk.lastIndexOf(null) + 1).map(Number) }
+  }
+
+  /** Returns the step whose end is nearest to now. */
+  #findEndedStep(): number {
+    return Math.round(this.#env.nowMs() / usageStepMs) - 1
   }
 
   async #record(): Promise<void> {
     const { reading, tasks } = await this.sample()
     const before = this.#recorded
-    this.#recorded = reading
-    if (before === undefined) return
-    const uses = computeUsageBetween(before, reading)
-    const services = Array.from(
-      groupBy(tasks, ({ serviceId = '' }) => serviceId),
-      ([serviceId, own]) => [serviceId, own.flatMap(({ id }) => uses.tasks.get(id) ?? [])] as const,
-    )
-    this.#history.add(uses.node, new Map(services))
-    if (this.#steps++ % stepsPerMinute === 0) await this.#recordDisk()
+    const [traffic, step] = [this.#countTraffic(), this.#findEndedStep()]
+    this.#recorded = { reading, traffic, step }
+    if (before !== undefined) {
+      const passed = step - before.step
+      const steps = passed >= 1 && passed <= maxFilledSteps ? passed : 1
+      const uses = computeUsageBetween(before.reading, reading)
+      for (let part = 0; part < steps; part++) {
+        const sample = groupByService(uses, tasks, this.#disk)
+        addTraffic(sample, before.traffic, traffic, part, steps)
+        this.history.add((step - part) * usageStepMs, sample)
+      }
+    }
+    // The disk comes last, so that an engine that hangs delays no sample.
+    if (this.#rounds++ % stepsPerMinute === 0) this.#disk = await this.diskSpace()
   }
+}
 
-  async #recordDisk(): Promise<void> {
-    const disk = await this.diskSpace()
-    // The samples have no timestamps, so the series cannot show a gap. After a failed measurement, it starts again.
-    const samples = disk === undefined ? [] : [...this.#diskHistory, disk.totalBytes - disk.freeBytes]
-    this.#diskHistory = samples.slice(-usageSteps / stepsPerMinute)
+/** Returns the values of the node, and the sums of each service's tasks. */
+function groupByService(
+  uses: ReturnType<typeof computeUsageBetween>,
+  tasks: readonly AssignedTask[],
+  disk: DiskSpace | undefined,
+): Map<string, Values> {
+  const sample = new Map<string, Values>()
+  sample.set(wholeNode, { ...uses.node, ...(disk && { diskBytes: disk.totalBytes - disk.freeBytes }) })
+  for (const { id, serviceId } of tasks) {
+    const use = uses.tasks.get(id)
+    if (use === undefined || serviceId === undefined) continue
+    const { nanoCpus = 0, memoryBytes = 0 } = sample.get(serviceId) ?? {}
+    sample.set(serviceId, {
+      nanoCpus: nanoCpus + (use.nanoCpus ?? 0),
+      memoryBytes: memoryBytes + use.memoryBytes,
+    })
+  }
+  return sample
+}
+
+/** Divides the requests between two counts into `parts` whole numbers, and adds one of them to a sample. */
+function addTraffic(
+  sample: Map<string, Values>,
+  before: TrafficTotals,
+  now: TrafficTotals,
+  part: number,
+  parts: number,
+): void {
+  for (const [serviceId, total] of now) {
+    for (const metric of ['requests', 'errors'] as const) {
+      const earlier = before.get(serviceId)?.[metric] ?? 0
+      // The count starts again if the node has not served the site in between.
+      const gain = total[metric] < earlier ? total[metric] : total[metric] - earlier
+      const share = Math.ceil((gain - part) / parts)
+      if (share > 0) getOrInsert(sample, serviceId, () => ({}))[metric] = share
+    }
   }
 }
 

@@ -249,6 +249,32 @@ export const skepExamples: Examples = {
       warnings: [],
     },
   },
+  UsageHistory: {
+    query: { name: 'web' },
+    response: {
+      start: '2027-01-31T03:00:00Z',
+      stepSeconds: 300,
+      nanoCpus: [90_000_000, 120_000_000],
+      memoryBytes: [52_428_800, 54_525_952],
+      diskBytes: [],
+      requests: [],
+      errors: [],
+      services: [
+        { ...ofService, peakNanoCpus: 120_000_000, peakMemoryBytes: 54_525_952, requests: 0, errors: 0 },
+      ],
+      marks: [
+        {
+          kind: 'deployment',
+          at: '2027-01-31T03:02:11Z',
+          ongoing: false,
+          count: 1,
+          text: 'web was updated to revision 2',
+          ...ofService,
+        },
+      ],
+      warnings: [],
+    },
+  },
   Prune: {},
   PrunePlan: {
     response: {

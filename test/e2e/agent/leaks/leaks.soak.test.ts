@@ -29,7 +29,9 @@ const bounded = [
   'ChangeFeed.#removals', // `keptRemovals`
   'ChangeLog.#entries', // `keptEntries`
   'NodeSet.journal', // `limit` in `NodeSet`
-  'UsageHistory.#services', // `maxFormerServices`
+  'SampleHistory.#blocks', // `tiers`
+  'Object.series', // `maxSeries`
+  'MarkLog.#marks', // `maxMarks`
   'Allocation.#formerVirtualIps', // `maxRememberedServices`
   'SortedRows.#list', // a cache of `#rows`, which do count
   'BootFile.#state', // the last saved copy of other fields, which do count

@@ -37,7 +37,10 @@ test("a site's counts begin with the meter, and outlive proxies and tasks", asyn
 
   proxies.set('second', proxyWith({}))
   await runFor(env, 60_000)
-  assert.deepEqual([await meter.report(['web']), [...meter.totals]], [[], [{ name: 'web', total }]])
+  assert.deepEqual(
+    [await meter.report(['web']), [...meter.totals]],
+    [[], [{ serviceId: 'web', name: 'web', total }]],
+  )
 })
 
 /** Returns the visits of requests that the proxy has held for these times. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '../../../../src/daemon/metrics/index.js'
 import { usageMetrics } from '../../../../src/features/usage/metrics.js'
+import { NodeUsage } from '../../../../src/features/usage/node-usage.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
 import { SimMeter } from '../../../../src/worker/executor/sim/executor.js'
@@ -23,7 +24,7 @@ test('a node reports what it and its running tasks use', async (t) => {
   const metrics = new Metrics([usageMetrics])
   const scrape = async () => {
     const page = await metrics.text(env, {
-      swarm: { ...swarm, workerParts: [{ shared: usage }] },
+      swarm: { ...swarm, workerParts: [{ shared: new NodeUsage(usage) }] },
       engine,
       daemon: { hostname: 'a' },
     } as never)

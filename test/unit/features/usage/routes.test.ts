@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { formatUsage } from '../../../../src/features/usage/cli/command.js'
-import { registerUsageRoute } from '../../../../src/features/usage/routes.js'
+import { registerUsageRoutes } from '../../../../src/features/usage/routes.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Usage } from '../../../../src/routes/schema/usage.js'
@@ -35,7 +35,7 @@ const reportOf = (taskIds: string[], series: number[]): UsageReport => ({
 
 /** A swarm in which `a` runs web.1 and db.1, and `b` runs web.2. */
 function setUp(t: TestContext, more: { nodes?: Node[]; tasks?: Task[] } = {}) {
-  const { app, store, swarm } = testApp(systemEnv(silentLog), { routes: [registerUsageRoute] })
+  const { app, store, swarm } = testApp(systemEnv(silentLog), { routes: [registerUsageRoutes] })
   t.after(() => app.close())
   const nodes = [aNode({ id: 'b' }), aNode({ id: 'a' }), ...(more.nodes ?? [])]
   const tasks = [running('web', 2, 'b'), running('web', 1, 'a'), running('db', 1, 'a'), ...(more.tasks ?? [])]

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { usageStepMs, usageSteps } from '../../../../src/features/usage/calls.js'
+import { usageStepMs, usageSteps, type Metric } from '../../../../src/features/usage/calls.js'
+import { wholeNode } from '../../../../src/features/usage/history.js'
 import {
-  maxFormerServices,
-  savedUsageShape,
-  UsageHistory,
-} from '../../../../src/features/usage/worker/history.js'
-import { minReadingGapMs, UsageSampler } from '../../../../src/features/usage/worker/sampler.js'
+  maxFilledSteps,
+  minReadingGapMs,
+  UsageSampler,
+} from '../../../../src/features/usage/worker/sampler.js'
 import type { Meter } from '../../../../src/worker/executor/meter.js'
 import { SimMeter } from '../../../../src/worker/executor/sim/executor.js'
 import { aTask } from '../../../lib/fakes/builders.js'
@@ -26,9 +26,23 @@ function local(id: string, serviceId: string, state: TaskState = TaskState.Runni
 function setUp(...tasks: ReturnType<typeof local>[]) {
   const env = new SimulatedEnv()
   const meter: Meter = new SimMeter(env)
-  const sampler = new UsageSampler(env, meter, () => tasks)
+  const traffic = new Map<string, { requests: number; errors: number }>()
+  const sampler = new UsageSampler(
+    env,
+    meter,
+    () => tasks,
+    () => new Map(traffic),
+  )
   sampler.start()
-  return { env, meter, sampler, tasks }
+  const startMs = env.nowMs()
+  /** Returns all steps since the start. */
+  const read = (subject: string, metric: Metric) =>
+    sampler.history.read(subject, metric, {
+      startMs,
+      stepMs: usageStepMs,
+      steps: (env.nowMs() - startMs) / usageStepMs,
+    })
+  return { env, meter, sampler, tasks, traffic, read }
 }
 
 test('a report has the memory of a running task at once, and its CPUs from the second reading on', async () => {
@@ -87,51 +101,47 @@ test('a failed reading fails the report, but the history continues, also without
   mock.restore()
   await env.advanceAsync(usageStepMs)
   const { history, disk } = await sampler.report()
-  assert.deepEqual([history.nanoCpus, disk], [[1e9], undefined])
+  assert.deepEqual([history.nanoCpus, disk], [[1e9, 1e9], undefined])
 })
 
-const use = { nanoCpus: 1, memoryBytes: 1 }
-
-test('the history covers an hour, and forgets a service an hour after it has left', () => {
-  const history = new UsageHistory()
-  history.add(use, new Map([['web', [use]]]))
-  for (let step = 1; step < usageSteps; step++) history.add(use, new Map())
-  assert.equal(history.read(['web']).memoryBytes[0], 1)
-  history.add(use, new Map())
-  assert.deepEqual(history.read(['web']).memoryBytes, [])
-  assert.equal(history.read().memoryBytes.length * usageStepMs, 3600_000)
-})
-
-test('with too many former services, the one that left first loses its history', () => {
-  const history = new UsageHistory()
-  const add = (...ids: string[]) => history.add(use, new Map(ids.map((id) => [id, [use]])))
-  add('stays', 'leaves')
-  add('stays', ...Array.from({ length: maxFormerServices }, (_, at) => `job-${at}`))
-  add('stays')
-  assert.deepEqual(
-    ['stays', 'leaves', 'job-0'].map((id) => history.read([id]).memoryBytes),
-    [[1, 1, 1], [], [1, 0]],
-  )
-})
-
-test('the disk is measured once a minute, and its history covers an hour', async (t) => {
+test('the disk is measured once a minute, and a report has an hour', async (t) => {
   const { env, meter, sampler } = setUp()
   const { mock } = t.mock.method(meter, 'diskSpace')
-  for (let step = 0; step < 2 * usageSteps; step++) await env.advanceAsync(usageStepMs)
+  for (let step = 1; step < 2 * usageSteps; step++) await env.advanceAsync(usageStepMs)
   assert.equal(mock.callCount(), 120)
   assert.deepEqual((await sampler.report()).diskHistory, Array(60).fill(20 * 2 ** 30))
 })
 
-test('the history outlasts a restart, with a gap for the time between', async () => {
-  const { env, meter, sampler, tasks } = setUp(local('a', 'web'))
-  await env.advanceAsync(2 * usageStepMs + 1)
-  sampler.stop()
-  const saved = savedUsageShape.parse(JSON.stringify(sampler.saved)) ?? assert.fail()
-  const after = async (steps: number) => {
-    await env.advanceAsync(steps * usageStepMs)
-    const next = new UsageSampler(env, meter, () => tasks)
-    next.restore(saved)
-    return (await next.report(['web'])).history.memoryBytes
+test("each step has the requests since the one before, also after the proxy's count has started again", async () => {
+  const { env, traffic, read } = setUp()
+  await env.advanceAsync(0)
+  for (const requests of [10, 10, 25, 4]) {
+    traffic.set('web', { requests, errors: requests === 25 ? 3 : 0 })
+    await env.advanceAsync(usageStepMs)
   }
-  assert.deepEqual([await after(0), await after(1), await after(usageSteps)], [[100, 100], [100, 100, 0], []])
+  assert.deepEqual(
+    [read('web', 'requests'), read('web', 'errors')],
+    [
+      [10, 0, 15, 4],
+      [0, 0, 3, 0],
+    ],
+  )
+})
+
+test('a late sample fills the steps since the last one, but a clock that is set far ahead leaves a gap', async () => {
+  const { env, traffic, read } = setUp(local('a', 'web'))
+  await env.advanceAsync(0)
+  traffic.set('web', { requests: 10, errors: 0 })
+  env.jump(3 * usageStepMs)
+  await env.advanceAsync(0)
+  assert.deepEqual(
+    [read('web', 'nanoCpus'), read('web', 'requests')],
+    [
+      [1e9, 1e9, 1e9],
+      [3, 3, 4],
+    ],
+  )
+  env.stepClock(maxFilledSteps * usageStepMs)
+  await env.advanceAsync(usageStepMs)
+  assert.deepEqual(read(wholeNode, 'memoryBytes').slice(-2), [null, 100])
 })

@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
+import { marksCall, maxMarks, type Mark } from '../../../../src/features/usage/calls.js'
+import { buildMark } from '../../../../src/features/usage/manager/find-marks.js'
+import {
+  checkEveryMs,
+  idleCheckMs,
+  MarkRecorder,
+} from '../../../../src/features/usage/manager/mark-recorder.js'
+import { MarkLog, mergeMarks } from '../../../../src/features/usage/manager/marks.js'
+import { ChangeFeed } from '../../../../src/manager/events/change-feed.js'
+import type { ManagerPart } from '../../../../src/manager/part.js'
+import { SwarmError } from '../../../../src/model/errors.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
+import { handle } from '../../../../src/wire/rpc/index.js'
+import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
+import { calleeServing } from '../../../lib/fakes/calls.js'
+import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { testApp } from '../../routes/fake-backend.js'
+
+const minuteMs = 60_000
+const labelsOf = (stack: string) => ({ [stackLabel]: stack })
+
+/** A manager whose swarm has the node `a`, and a service without replicas in each of the stacks `shop` and `zebra`. */
+async function setUp(part: ManagerPart = {}) {
+  const env = new SimulatedEnv()
+  const { app, store, control } = testApp(env)
+  await app.close()
+  const serviceOf = (stack: string) =>
+    aService({ id: `${stack}_web`, spec: { Labels: labelsOf(stack), Mode: { Replicated: { Replicas: 0 } } } })
+  store.restore(1, [
+    { table: 'clusters', object: aCluster() },
+    { table: 'nodes', object: aNode({ id: 'a' }) },
+    { table: 'services', object: serviceOf('shop') },
+    { table: 'services', object: serviceOf('zebra') },
+  ])
+  const swarm = { hasLeader: true }
+  const manager = {
+    env,
+    store,
+    view: store.view,
+    changes: new ChangeFeed(store),
+    nodeId: 'a',
+    parts: [part],
+    managerStatus: () => undefined,
+    readBarrier: () =>
+      swarm.hasLeader ? Promise.resolve() : Promise.reject(new SwarmError('Unknown', 'no leader')),
+  }
+  const disk = { files: memoryFiles(), directory: '/raft' }
+  const start = () => new MarkRecorder(manager, disk)
+  let tasks = 0
+  async function endTask(state: TaskState, exitCode: number, desiredState: TaskState = TaskState.Running) {
+    const id = `t${++tasks}`
+    const serviceAnnotations = { name: 'shop_web', labels: labelsOf('shop') }
+    const task = aTask({ id, serviceId: 'shop_web', nodeId: 'a', serviceAnnotations, desiredState })
+    await store.update((tx) => tx.create('tasks', newObject(task)))
+    const status = { state, timestampMs: 0, message: '', container: { containerId: id, pid: 0, exitCode } }
+    await store.update((tx) => tx.update('tasks', id, { status }))
+    await store.update((tx) => tx.remove('tasks', id))
+  }
+  const setNode = (state: 'down' | 'ready') =>
+    store.update((tx) => tx.update('nodes', 'a', { status: { state, message: '', addr: '' } }))
+  return { env, control, swarm, start, endTask, setNode }
+}
+
+const describe = (marks: readonly Mark[]) =>
+  marks.map(
+    ({ text, count, firstMs, lastMs, isOpen }) =>
+      `${text}, ${count} in ${(lastMs - firstMs) / 1000} s${isOpen ? ', open' : ''}`,
+  )
+
+test('a series of crashes is one mark with the first cause, and a task that was stopped gets none', async () => {
+  const { env, start, endTask } = await setUp()
+  const { log } = start()
+  await endTask(TaskState.Shutdown, 143, TaskState.Shutdown)
+  await endTask(TaskState.Complete, 0, TaskState.Complete)
+  await endTask(TaskState.Failed, 137)
+  await env.advanceAsync(minuteMs)
+  await endTask(TaskState.Failed, 1)
+  await env.advanceAsync(60 * minuteMs)
+  await endTask(TaskState.Complete, 0)
+  assert.deepEqual(describe(log.all), [
+    'shop_web exited with code 137 on a, 2 in 60 s',
+    'shop_web exited with code 0 on a, 1 in 0 s',
+  ])
+})
+
+test('a new service gets a mark', async () => {
+  const { control, start } = await setUp()
+  const { log } = start()
+  const spec = {
+    Name: 'cache',
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image: 'redis' } },
+  }
+  await control.createService({ spec })
+  assert.deepEqual(describe(log.all), ['cache was created, 1 in 0 s'])
+})
+
+test('a problem gets a mark once two checks have found it, which lasts as long as the problem', async () => {
+  const { env, start, setNode } = await setUp()
+  const { log } = start()
+  for (const state of ['down', 'ready', 'down'] as const) {
+    await setNode(state)
+    await env.advanceAsync(checkEveryMs)
+    assert.deepEqual(log.all, [])
+  }
+  await env.advanceAsync(checkEveryMs + idleCheckMs)
+  assert.deepEqual(describe(log.all), ['node a is down, 1 in 75 s, open'])
+  assert.equal(log.all[0]?.nodeId, 'a')
+  await setNode('ready')
+  await env.advanceAsync(checkEveryMs)
+  assert.deepEqual(describe(log.all), ['node a is down, 1 in 75 s'])
+})
+
+test('marks outlast a crash of the manager, and a problem that is still there keeps its mark', async () => {
+  const { env, start, endTask, setNode } = await setUp()
+  start()
+  await endTask(TaskState.Failed, 1)
+  await setNode('down')
+  await env.advanceAsync(2 * checkEveryMs)
+  const { log } = start()
+  await env.advanceAsync(2 * checkEveryMs)
+  assert.deepEqual(describe(log.all), [
+    'shop_web exited with code 1 on a, 1 in 0 s',
+    'node a is down, 1 in 45 s, open',
+  ])
+})
+
+test('a manager records how long it has had no leader', async () => {
+  const { env, swarm, start } = await setUp()
+  const { log } = start()
+  swarm.hasLeader = false
+  await env.advanceAsync(3 * checkEveryMs)
+  swarm.hasLeader = true
+  await env.advanceAsync(checkEveryMs)
+  assert.deepEqual(describe(log.all), ['manager a finds no leader, 1 in 30 s'])
+})
+
+test('the text for viewers and deployers is what their own status would say', async () => {
+  const { env, start } = await setUp({
+    findInSwarm: ({ view }) => {
+      const text = `sees ${view.services
+        .list()
+        .map(({ id }) => id)
+        .join()}`
+      const problem = { kind: 'backup', text, remedies: [] } as const
+      const forAdministrators = view.services.size === 0 ? [] : [{ ...problem, id: 'hidden', services: [] }]
+      return {
+        problems: [
+          { ...problem, id: 'stack', services: ['shop_web'] },
+          { ...problem, id: 'stacks', services: ['shop_web', 'zebra_web'] },
+          { ...problem, id: 'swarm', services: [] },
+          ...forAdministrators,
+        ],
+      }
+    },
+  })
+  const { log } = start()
+  await env.advanceAsync(2 * checkEveryMs)
+  assert.deepEqual(
+    log.all.map(({ key, stack, restrictedText }) => `${key} in ${stack}: ${restrictedText}`).sort(),
+    [
+      'backup hidden in undefined: undefined',
+      'backup stack in shop: sees shop_web',
+      'backup stacks in undefined: sees shop_web,zebra_web',
+      'backup swarm in undefined: sees ',
+    ],
+  )
+})
+
+const crash = (atMs: number, stack: string, key = stack) =>
+  buildMark(atMs, { kind: 'crash', key, text: stack, stack })
+
+test("one stack's marks cannot displace those of another", () => {
+  const log = new MarkLog([crash(0, 'quiet')])
+  for (let at = 1; at <= 3 * maxMarks; at++) log.add(crash(at, 'noisy', `service-${at}`))
+  assert.ok(log.all.length <= maxMarks)
+  assert.deepEqual([log.all[0]?.stack, log.all.at(-1)?.firstMs], ['quiet', 3 * maxMarks])
+})
+
+test('what several managers have seen is shown once, and together they cover the time when one was away', () => {
+  const series = (firstMs: number, lastMs: number, count: number) => ({
+    ...crash(firstMs, 'web'),
+    lastMs,
+    count,
+  })
+  const problem = (firstMs: number, lastMs: number, isOpen: boolean): Mark => ({
+    ...crash(firstMs, 'db'),
+    kind: 'problem',
+    lastMs,
+    isOpen,
+  })
+  const marks = [
+    series(0, 9000, 4),
+    series(0, 5000, 2),
+    series(1e7, 1e7, 1),
+    problem(1000, 8000, false),
+    problem(3000, 61_000, true),
+  ]
+  assert.deepEqual(describe(mergeMarks(marks)), ['web, 4 in 9 s', 'db, 1 in 60 s, open', 'web, 1 in 0 s'])
+})
+
+test('the largest marks with the costliest texts fit into a reply', async () => {
+  const services = Array.from({ length: 99 }, () => ({ id: 'i'.repeat(25), name: 'n'.repeat(63) }))
+  const [text, stack] = [`${'x'.repeat(380)}${'"\\'.repeat(500)}`, `${'s'.repeat(380)}${'"'.repeat(8)}`]
+  const mark = buildMark(2e12, {
+    kind: 'crash',
+    key: 'k'.repeat(50),
+    text,
+    stack,
+    services,
+    nodeId: 'i'.repeat(25),
+  })
+  const marks = Array.from({ length: maxMarks }, () => ({ ...mark, isOpen: true }))
+  const manager = calleeServing('a', [handle(marksCall, () => marks)])
+  assert.equal((await manager.call(marksCall, { sinceMs: 0, untilMs: 1 })).length, maxMarks)
+})
