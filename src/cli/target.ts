@@ -117,7 +117,7 @@ export function tryUseTarget(args: readonly string[]): boolean {
 export const printSwarmName = (name: string): void => console.error(`Swarm: ${name}`)
 
 /** The read-only commands, by their last word. All other commands print which swarm they act on. */
-const readers = /^(audit|doctor|explain|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
+const readers = /^(audit|crashes|doctor|explain|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
 
 function onlyReads(name: string, { acknowledge, rm }: OptionValues, args: readonly string[]): boolean {
   if (name === 'status') return acknowledge === undefined

@@ -55,7 +55,9 @@ export class DaemonClient extends DockerClient {
   protected override toError(response: EngineResponse): Error {
     const { status, message } = toDaemonError(response)
     if (status === 404 && message === 'page not found')
-      return new Error(`the daemon at ${this.url} is not skepd: name yours with --host or DOCKER_HOST`)
+      return new Error(
+        `the daemon at ${this.url} is not skepd, or too old for this command: name yours with --host or DOCKER_HOST, or upgrade it`,
+      )
     const body = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
     const details = parseDetails(body.details)
     const shown = (text: string) => withoutRpcPrefix(text).replaceAll('\n', errorContinuation)

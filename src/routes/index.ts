@@ -24,6 +24,7 @@ import { registerCronRunRoute } from './services/cron.js'
 import { registerHistoryRoutes } from './services/history.js'
 import { registerServiceRoutes } from './services/index.js'
 import { registerStackRoutes } from './stacks.js'
+import { registerCrashRoute } from './crashes.js'
 import { registerStatusRoutes } from './status.js'
 import { registerSwarmRoutes } from './swarm.js'
 import { registerSystemRoutes } from './system.js'
@@ -109,6 +110,7 @@ export function registerDockerRoutes(app: FastifyInstance, context: RouteContext
   registerStackRemovalRoute(app, context)
   registerProgressRoutes(app, context)
   registerStatusRoutes(app, context)
+  registerCrashRoute(app)
   registerUserRoutes(app, context)
   registerKeyRoutes(app, context)
   registerWatchRoute(app, context)

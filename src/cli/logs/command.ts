@@ -1,16 +1,18 @@
 import { stripVTControlCharacters } from 'node:util'
 import { Command, Option } from 'commander'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
-import { readFrames } from '../../client/multiplexed.js'
+import { readFrames, readLines } from '../../client/multiplexed.js'
 import { errorText } from '../../model/errors.js'
+import { findOldestByService, type SearchedLogs } from '../../model/logs/search.js'
+import { tryParseJson } from '../../model/text/json.js'
 import { escapedLine, foreignLineBreak } from '../../model/text/printable.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
-import { parseTime } from '../../model/text/time.js'
-import { call, open } from '../../routes/call.js'
-import { formatOption, hostOption, wholeNumber } from '../flags.js'
+import { formatTime, parseTime } from '../../model/text/time.js'
+import { call, checkReply, open } from '../../routes/call.js'
+import { formatOption, hostOption, nonEmpty, wholeNumber } from '../flags.js'
 import { findDeployed, expandToServices, getCurrentStack } from '../names/index.js'
 import { isStdoutOpen, printUnwrapped } from '../output.js'
-import { parseMomentMs } from '../times.js'
+import { parseMomentMs, timeText } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { byTime, mergeLogs, listOutdatedTasks, parseLine, type LogLine } from './lines.js'
 import { env } from '../env.js'
@@ -28,7 +30,9 @@ export const logsCommand = new Command('logs')
   .summary('Print the logs of services or of a stack')
   .description(
     `Prints the logs of all replicas, on all nodes, in the order of their times. Ended tasks of the current release count
-too. Without a name, prints those of this directory's Compose project. Exits with 1 if a log is incomplete.`,
+too. Without a name, prints those of this directory's Compose project. Exits with 1 if a log is incomplete.
+
+With --search, the nodes search the logs of all releases, and --tail counts the matches of all tasks together.`,
   )
   .argument('[SERVICE|STACK...]')
   .option('-a, --all', 'Also print the logs of earlier releases', false)
@@ -46,6 +50,11 @@ too. Without a name, prints those of this directory's Compose project. Exits wit
     new Option('--until <TIME>', 'Only lines before such a time')
       .argParser(unixSeconds)
       .conflicts(['follow', 'tail']),
+  )
+  .addOption(
+    new Option('--search <TEXT>', 'Only lines with this text, in upper or lower case')
+      .argParser(nonEmpty)
+      .conflicts('follow'),
   )
   .option('-t, --timestamps', 'Print the time of each line', false)
   .addOption(hostOption())
@@ -65,7 +74,8 @@ too. Without a name, prints those of this directory's Compose project. Exits wit
           throw new Error(`${name} has no replica ${index}: see ${quoteCommand(argv('skep ps', name))}`)
       }
     }
-    await printLogs(api, services, options)
+    if (options.search === undefined) await printLogs(api, services, options)
+    else await printMatches(api, services, { ...options, text: options.search })
   })
 
 interface LogOptions {
@@ -90,19 +100,8 @@ export async function printLogs(
   options: LogOptions,
   stop = new AbortController(),
 ): Promise<void> {
-  const { follow, logPrefix, timestamps, format } = options
-  const width = Math.max(...services.map((name) => `${name}.1`.length))
-  const formatLine = ({ replica, time, text }: ReplicaLine) => {
-    const prefix = logPrefix ? `${replica.padEnd(width)} | ` : ''
-    const timestamp = timestamps ? `${time} ` : ''
-    return prefix + timestamp + stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)
-  }
-
-  const print = (lines: readonly ReplicaLine[]) => {
-    const texts = lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line)))
-    if (texts.length > 0) printUnwrapped(`${texts.join('\n')}\n`)
-    if (!isStdoutOpen()) stop.abort()
-  }
+  const { follow } = options
+  const print = createPrinter(services, options, stop)
   const logs = services.map(async function* (service) {
     try {
       yield* readService(api, service, options, stop.signal)
@@ -129,6 +128,77 @@ export async function printLogs(
     }),
   )
   flush()
+}
+
+/** Has the nodes search the logs. Sets the exit code 1 if lines are missing. */
+async function printMatches(
+  api: DaemonClient,
+  services: readonly string[],
+  options: LogOptions & { readonly text: string },
+): Promise<void> {
+  const { text, since, until, index, tail = 'all' } = options
+  if (services.length === 0 || tail === 0) return
+  const stop = new AbortController()
+  const print = createPrinter(services, options, stop)
+  const toTime = (seconds?: number) => (seconds === undefined ? undefined : formatTime(seconds * 1000))
+  const tasks = index === undefined ? [] : await listTasks(api, { service: [...services] })
+  const query = {
+    services,
+    text,
+    tasks: tasks.filter(({ Slot }) => Slot === index).map(({ ID }) => ID),
+    since: toTime(since),
+    until: toTime(until),
+    ...(tail !== 'all' && ({ order: 'newest', limit: tail } as const)),
+  }
+  const { body } = await open(api, 'GET /skep/v1/logs', { query, signal: stop.signal })
+
+  const newestFirst: ReplicaLine[][] = []
+  let searched: SearchedLogs = []
+  let hasMatches = false
+  for await (const json of readLines(body)) {
+    const { logs, lines = [], warning, end } = checkReply('GET /skep/v1/logs', tryParseJson(json))
+    searched = logs ?? searched
+    hasMatches ||= lines.length > 0
+    const matches = lines.map(({ taskName, ...line }) => ({ ...line, replica: taskName }))
+    if (tail === 'all') print(matches)
+    else newestFirst.push(matches)
+    if (stop.signal.aborted) return
+    if (warning !== undefined) {
+      console.error(`! the result is incomplete: ${escapedLine(warning)}`)
+      process.exitCode = 1
+    }
+    if (end === undefined) continue
+
+    print(newestFirst.flat().reverse())
+    if (!hasMatches) console.error('No line matches.')
+    // Say where the logs begin if that may be why a line is missing.
+    for (const [service, oldestAt] of findOldestByService(searched)) {
+      const beginsLater = since !== undefined && (parseTime(oldestAt) ?? 0) > since * 1000
+      if (!hasMatches || beginsLater)
+        console.error(`The logs of ${service} go back to ${timeText(oldestAt)}.`)
+    }
+    return
+  }
+  throw new Error('the connection ended before the search did')
+}
+
+/** Returns a function that prints lines. It aborts `stop` once nobody reads them. */
+function createPrinter(
+  services: readonly string[],
+  { logPrefix, timestamps, format }: LogOptions,
+  stop: AbortController,
+): (lines: readonly ReplicaLine[]) => void {
+  const width = Math.max(...services.map((name) => `${name}.1`.length))
+  const formatLine = ({ replica, time, text }: ReplicaLine) => {
+    const prefix = logPrefix ? `${replica.padEnd(width)} | ` : ''
+    const timestamp = timestamps ? `${time} ` : ''
+    return prefix + timestamp + stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)
+  }
+  return (lines) => {
+    const texts = lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line)))
+    if (texts.length > 0) printUnwrapped(`${texts.join('\n')}\n`)
+    if (!isStdoutOpen()) stop.abort()
+  }
 }
 
 async function* readService(

@@ -94,6 +94,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     }
     // These only record what has happened to services.
     case 'revisions':
+    case 'crashes':
     case 'deployments':
     case 'removedServices':
     case 'removedStacks':

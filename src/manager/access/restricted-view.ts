@@ -172,6 +172,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
         },
       }),
     ),
+    crashes: where(view.crashes, ({ serviceId }) => {
+      const service = view.services.get(serviceId)
+      return service !== undefined && isOwn(service)
+    }),
     users: where(view.users, ({ id }) => id === user.id),
     stacks: where(view.stacks, ({ id }) => visibility.includes(id)),
     audit: where(

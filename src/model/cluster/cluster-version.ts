@@ -31,8 +31,10 @@ export interface FeatureGate {
   readonly needsWorker?: boolean
 }
 
+export const crashesFeature: FeatureGate = { since: 2, title: 'the list of crashes', tables: ['crashes'] }
+
 /** The tables and writes added after the first release. */
-export const features: readonly FeatureGate[] = []
+export const features: readonly FeatureGate[] = [crashesFeature]
 
 const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): FeatureGate[] =>
   since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],

@@ -2,6 +2,7 @@ import type { BackupJob } from './backup.js'
 import type { HostCertificate } from './certificate.js'
 import type { Volume } from './cluster-volume.js'
 import type { Cluster } from './cluster.js'
+import type { Crash } from './crash.js'
 import type { LocalImage } from './local-image.js'
 import type { LocalVolume } from './local-volume.js'
 import type { Network } from './network.js'
@@ -21,6 +22,7 @@ export interface Tables {
   readonly removedServices: RemovedService
   readonly removedStacks: RemovedStack
   readonly tasks: Task
+  readonly crashes: Crash
   readonly nodes: Node
   readonly networks: Network
   readonly secrets: Secret
@@ -57,6 +59,7 @@ export const tableNames = [
   'removedServices',
   'removedStacks',
   'tasks',
+  'crashes',
   'users',
   'stacks',
   'audit',

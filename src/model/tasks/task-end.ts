@@ -44,3 +44,12 @@ export function formatTaskEnd({ state, error = '', failure, exitCode = 0 }: Task
   const outcome = exitCode > 0 && failure !== 'hook' ? `exited with code ${exitCode}` : 'failed'
   return `${outcome}${onNode}${detail}`
 }
+
+/** Like `describeTaskEnd`, for a crash as the API lists it. */
+export function formatCrashEnd(
+  crash: Omit<TaskEnd, 'state' | 'exitCode'> & { readonly exitCode?: number; readonly hostname: string },
+): string {
+  const { error, exitCode, hostname } = crash
+  const state = exitCode === 0 && error === '' ? 'complete' : 'failed'
+  return formatTaskEnd({ ...crash, state, exitCode }, ` on ${hostname}`)
+}

@@ -21,6 +21,23 @@ export function parseTime(text: string): number | undefined {
   return Number.isNaN(unixMs) ? undefined : unixMs
 }
 
+/** Parses a timestamp with up to nine fractional digits. @returns Unix nanoseconds, or undefined if it is invalid. */
+export function parseTimeNs(text: string): bigint | undefined {
+  const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text)
+  if (match === null) return undefined
+  const [, seconds = '', fraction = '', zone = ''] = match
+  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
+  const ms = Date.parse(seconds + zone)
+  return Number.isNaN(ms) ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
+}
+
+/** Formats Unix nanoseconds with nine fractional digits, so that such times sort as text. Times before 1970 become 1970. */
+export function formatTimeNs(unixNs: bigint): string {
+  const ns = unixNs < 0n ? 0n : unixNs
+  const second = formatTime(Number(ns / 1_000_000_000n) * 1000).slice(0, -1)
+  return `${second}.${String(ns % 1_000_000_000n).padStart(9, '0')}Z`
+}
+
 /** Parses an HTTP `Date` header (`Tue, 22 Dec 2026 19:30:00 GMT`) into Unix ms. Returns NaN if it is invalid. */
 export function parseHttpDate(text: string): number {
   // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock

@@ -9,6 +9,7 @@ import { historyOperations } from './history.js'
 import { storeImageOperation, uploadImageOperation } from './images.js'
 import { keyOperations } from './keys.js'
 import { localVolumeOperations } from './local-volumes.js'
+import { logOperations } from './logs.js'
 import { networkOperations } from './networks.js'
 import { nodeOperations, swarmOperations } from './swarm.js'
 import { pathOperations } from './path.js'
@@ -47,6 +48,7 @@ export const operations = [
   uploadImageOperation,
   ...Object.values(keyOperations),
   ...Object.values(localVolumeOperations),
+  ...Object.values(logOperations),
   networkDiffOperation,
   ...Object.values(networkOperations),
   ...Object.values(nodeOperations),

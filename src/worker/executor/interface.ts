@@ -243,6 +243,8 @@ export interface Controller {
    * is empty if the log driver (`none`) cannot be read.
    */
   logs(options: LogOptions, signal: AbortSignal): AsyncIterable<readonly LogMessage[]>
+  /** Returns the current file of the container's log, if Docker's driver `json-file` writes it. */
+  jsonLogPath?(signal: AbortSignal): Promise<string | undefined>
   /** Releases the controller without touching the task's container. */
   close(): Promise<void>
 }

@@ -30,7 +30,7 @@ const session = words(`
   NetworkCreate NetworkList NetworkInspect NetworkDiff ServiceCreate
   TaskList TaskInspect TaskLogs TaskExplain NodeDrainPlan Usage UsageHistory PrunePlan Prune
   ServiceUpdate ServiceList ServiceInspect
-  ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServicePlan ServiceRollbackPlan
+  ServiceLogs LogSearch CrashList ServiceHistory SwarmStatus SwarmWatch Doctor ServicePlan ServiceRollbackPlan
   ServiceRollback RebalancePlan Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy DeploymentInspect StackHistory StackLogs

@@ -17,6 +17,7 @@ import type {
   trafficHourCall,
   visitsCall,
 } from '../../../src/features/https/calls.js'
+import type { MatchesSchema, searchLogsCall } from '../../../src/features/search/calls.js'
 import type { historyCall, marksCall, usageCall } from '../../../src/features/usage/calls.js'
 import type { volumeCalls, volumeRemovedCall } from '../../../src/wire/calls/volume-calls.js'
 import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
@@ -70,6 +71,7 @@ export interface Roots {
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }
     >
     usage: NodeCalls<{ read: typeof usageCall; history: typeof historyCall; marks: typeof marksCall }>
+    search: { calls: NodeCalls<{ logs: typeof searchLogsCall }>; chunk: Static<typeof MatchesSchema> }
     sites: NodeCalls<{
       probe: typeof probeCall
       traffic: typeof trafficCall

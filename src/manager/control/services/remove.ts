@@ -13,9 +13,10 @@ export function removeService(tx: Tx, { id: ref }: { readonly id: string }): voi
   if (stack !== undefined) forgetRemovedStack(tx, stack)
 }
 
-/** Removes a service and its revisions inside an existing transaction. Leaves the stack's history unchanged. */
+/** Removes a service, its revisions and its crashes inside an existing transaction. Leaves the stack's history unchanged. */
 export function deleteService(tx: Tx, id: string): void {
   rememberService(tx, findService(tx, id))
   removeRevisions(tx, id)
+  for (const crash of tx.crashes.by('service', id)) tx.remove('crashes', crash.id)
   tx.remove('services', id)
 }

@@ -2,6 +2,7 @@ import { at, ids, type Examples } from './example.js'
 import { aTask, buildStoredSpec } from './services.js'
 
 const ofService = { serviceId: ids.service, serviceName: 'web' }
+const webReplica = { taskId: ids.task, taskName: 'web.1', serviceName: 'web', hostname: 'node-1' }
 
 const shopLabels = { 'com.docker.stack.namespace': 'shop' }
 const shop = {
@@ -227,6 +228,27 @@ export const skepExamples: Examples = {
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
     response: { ...node1, same: false },
+  },
+  LogSearch: {
+    query: { services: ['web'], text: 'error', order: 'newest', limit: 100 },
+    response: { logs: [webReplica] },
+  },
+  CrashList: {
+    query: { name: 'web' },
+    response: {
+      crashes: [
+        {
+          serviceId: ids.service,
+          ...webReplica,
+          endedAt: at('03:00:12'),
+          exitCode: 1,
+          error: 'task: non-zero exit (1)',
+          lastLines: ['host not found in upstream "api"'],
+          count: 7,
+          latestAt: at('03:04:40'),
+        },
+      ],
+    },
   },
   Usage: {
     query: { name: 'web' },

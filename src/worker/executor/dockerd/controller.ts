@@ -843,6 +843,13 @@ export class DockerController implements Controller {
     }
   }
 
+  async jsonLogPath(signal: AbortSignal): Promise<string | undefined> {
+    // Podman accepts the name `json-file`, but writes another format.
+    if (this.#host.api.engine.kind === 'podman') return undefined
+    const container = await this.#inspect(signal)
+    return (container?.HostConfig?.LogConfig?.Type === 'json-file' && container.LogPath) || undefined
+  }
+
   async close(): Promise<void> {
     await this.proxy?.close()
   }

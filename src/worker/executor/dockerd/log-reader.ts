@@ -4,6 +4,7 @@ import { splitPair } from '../../../model/text/key-value.js'
 import { readFrames } from '../../../client/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
 import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs/logs.js'
+import { parseTimeNs } from '../../../model/text/time.js'
 
 /** Builds the query for `GET /containers/{id}/logs`. It always requests timestamps. */
 export function logQuery(options: LogOptions, withDetails: boolean): URLSearchParams {
@@ -173,7 +174,7 @@ class HeadReader {
   }
 
   #parseAndCacheSecond(text: string): bigint | undefined {
-    const timestampNs = parseRfc3339Nano(text)
+    const timestampNs = parseTimeNs(text)
     if (timestampNs !== undefined && text.endsWith('Z')) {
       this.#second = text.slice(0, secondChars)
       this.#secondNs = timestampNs - (timestampNs % 1_000_000_000n)
@@ -186,14 +187,4 @@ class HeadReader {
 function readAttrs(text: string): Record<string, string> {
   const unescape = (part: string) => decodeURIComponent(part.replaceAll('+', ' '))
   return Object.fromEntries(text.split(',').map((pair) => splitPair(pair).map(unescape)))
-}
-
-/** Parses a timestamp with up to nine fractional digits. @returns Unix nanoseconds, or undefined if it is invalid. */
-function parseRfc3339Nano(text: string): bigint | undefined {
-  const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text)
-  if (match === null) return undefined
-  const [, seconds = '', fraction = '', zone = ''] = match
-  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
-  const ms = Date.parse(seconds + zone)
-  return Number.isNaN(ms) ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
 }

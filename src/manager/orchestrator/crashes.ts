@@ -1,0 +1,73 @@
+// Groups the crashes of a service into series. Only the first crash of each is kept, because it usually shows the cause.
+import type { Crash, Meta, Task } from '../../model/objects.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { cutText } from '../../wire/bounds.js'
+import { getRestartRules, statusTimeMs } from './spec.js'
+
+/** A series ends after this long without a crash. */
+const seriesGapMs = 3_600_000
+/** The number of series that a service keeps. */
+const keptSeries = 10
+const maxErrorBytes = 1000
+
+export type Series = Omit<Crash, Exclude<keyof Meta, 'id'>>
+
+/** Whether a task's container has failed by itself. A reboot is not the application's fault. */
+export function hasCrashed({ status, spec, jobIteration }: Task): boolean {
+  // Some servers exit with 0 after a fatal error. That counts if the container should always run.
+  if (status.state === TaskState.Complete)
+    return jobIteration === undefined && getRestartRules(spec.RestartPolicy).condition === 'any'
+  return status.state === TaskState.Failed && status.failure !== 'lost'
+}
+
+/**
+ * Adds the crashes that `known` does not count yet.
+ * @returns the series to keep, the most recently active last. An unchanged series stays the same object.
+ */
+export function addCrashes(
+  known: readonly Series[],
+  serviceId: string,
+  tasks: readonly Task[],
+): readonly Series[] {
+  const all = known.toSorted((a, b) => a.latestMs - b.latestMs)
+  const countedMs = all.at(-1)?.latestMs ?? -Infinity
+  const crashed = tasks
+    .filter((task) => hasCrashed(task) && statusTimeMs(task) > countedMs)
+    .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || a.status.timestampMs - b.status.timestampMs)
+  for (const task of crashed) {
+    const latest = { latestMs: statusTimeMs(task), latestAtUnixMs: task.status.timestampMs }
+    const series = all.findLast((candidate) => continues(candidate, task))
+    if (series === undefined) {
+      all.push({ ...describeCrash(serviceId, task), count: 1, ...latest })
+      continue
+    }
+    all.splice(all.indexOf(series), 1)
+    all.push({ ...series, count: series.count + 1, ...latest })
+  }
+  return all.slice(-keptSeries)
+}
+
+/** Whether a crash repeats the first one of a series. One that ends differently may have another cause. */
+function continues(series: Series, task: Task): boolean {
+  return (
+    statusTimeMs(task) - series.latestMs < seriesGapMs &&
+    task.specVersion === series.specVersion &&
+    task.status.container?.exitCode === series.exitCode &&
+    task.status.failure === series.failure
+  )
+}
+
+function describeCrash(serviceId: string, { id, specVersion, slot, nodeId, status }: Task) {
+  const exitCode = status.container?.exitCode
+  return {
+    id,
+    serviceId,
+    slot,
+    endedAtUnixMs: status.timestampMs,
+    error: cutText(status.err ?? '', maxErrorBytes),
+    ...(specVersion !== undefined && { specVersion }),
+    ...(nodeId !== undefined && { nodeId }),
+    ...(status.failure !== undefined && { failure: status.failure }),
+    ...(exitCode !== undefined && { exitCode }),
+  }
+}

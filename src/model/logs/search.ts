@@ -1,0 +1,15 @@
+/** The longest text that a search of logs accepts, in characters. */
+export const maxSearchTextLength = 200
+
+/** The logs that a search has covered, as the API lists them. */
+export type SearchedLogs = readonly { readonly serviceName: string; readonly oldestAt?: string }[]
+
+/** Returns the time of each service's oldest line, sorted by name. Leaves out the services without any. */
+export function findOldestByService(logs: SearchedLogs): readonly (readonly [name: string, time: string])[] {
+  const oldest = new Map<string, string>()
+  for (const { serviceName, oldestAt } of logs) {
+    if (oldestAt !== undefined && oldestAt <= (oldest.get(serviceName) ?? oldestAt))
+      oldest.set(serviceName, oldestAt)
+  }
+  return [...oldest].sort(([a], [b]) => (a < b ? -1 : 1))
+}
