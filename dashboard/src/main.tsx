@@ -16,6 +16,7 @@ import { AuditPage } from './pages/audit.js'
 import { BackupPage } from './pages/backup.js'
 import { BackupsPage } from './pages/backups.js'
 import { ChangesPage } from './pages/changes.js'
+import { LogsPage } from './pages/logs.js'
 import { NetworkPage, NetworksPage } from './pages/networks.js'
 import { NodePage } from './pages/node.js'
 import { NodesPage } from './pages/nodes.js'
@@ -39,6 +40,7 @@ const routes = new Map<string, ComponentType<{ readonly id: string }>>([
   ['stacks/ID', StackPage],
   ['services', ServicesPage],
   ['services/ID', ServicePage],
+  ['logs', LogsPage],
   ['sites', SitesPage],
   ['backups', BackupsPage],
   ['backups/ID', BackupPage],

@@ -44,6 +44,21 @@ const calendar = new Intl.DateTimeFormat('en', {
 /** Formats a time in the browser's time zone: `Sun, Dec 27, 03:00 GMT+1`. */
 export const formatDate = (time: string): string => calendar.format(new Date(time))
 
+const exactCalendar = new Intl.DateTimeFormat('en', {
+  month: 'short',
+  day: 'numeric',
+  hour: '2-digit',
+  minute: '2-digit',
+  second: '2-digit',
+  hourCycle: 'h23',
+})
+
+/** Formats a time to the second: `Dec 27, 03:00:15`. Returns an invalid one, as from a URL, unchanged. */
+export function formatExactDate(time: string): string {
+  const ms = Date.parse(time)
+  return Number.isNaN(ms) ? time : exactCalendar.format(ms)
+}
+
 const list = new Intl.ListFormat('en-GB')
 /** Formats `a, b and c`. */
 export const listText = (items: readonly string[]): string => list.format(items)

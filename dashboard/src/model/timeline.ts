@@ -1,6 +1,7 @@
 import { formatTaskEnd } from '../../../src/model/tasks/task-end.js'
 import type { Revision, SwarmEvent } from '../api/types.js'
 import { shortImage } from './format.js'
+import { logsHref } from './log-search.js'
 import type { Mark } from './marks.js'
 import { hasFailed } from './slots.js'
 import { updateTraits } from '../../../src/model/services/update-state.js'
@@ -14,6 +15,8 @@ export interface Moment {
   readonly detail: string
   /** The link to the affected object's page. */
   readonly href?: string
+  /** The link to the logs at that time. */
+  readonly logsHref?: string
   /** The number of consecutive occurrences. */
   readonly times: number
   /** True for a task failure. Failures are marked because a crash loop would otherwise hide all other entries. */
@@ -69,6 +72,7 @@ export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
       return {
         ...made('fail', service, end, `/ui/services/${serviceId}`),
         isFailure: true,
+        logsHref: logsHref({ service: serviceId, at: timeNano / 1e6 }),
       }
     }
     case 'network':

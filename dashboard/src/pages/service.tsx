@@ -9,10 +9,12 @@ import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { formatLastRun, formatSchedule } from '../model/cron.js'
 import { formatAgo, formatBytes, count, formatCpus, formatDate, shortImage } from '../model/format.js'
+import { logsHref } from '../model/log-search.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, groupBySlot } from '../model/slots.js'
 import { toMoment, revisionToMoment, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
+import { CrashesSection } from '../parts/crashes.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
 import { Fact, Section, StackLink } from '../parts/layout.js'
@@ -51,6 +53,7 @@ function Details({ service }: { readonly service: Service }) {
         <h1>{serviceName(service)}</h1>
         {state !== undefined && <ServiceMark {...state} />}
         <div class="buttons">
+          <a href={logsHref({ service: serviceName(service) })}>Search logs</a>
           <LogsButton service={id} />
           {mayAct && (
             <>
@@ -80,6 +83,7 @@ function Details({ service }: { readonly service: Service }) {
       <Section title="Tasks">
         <Slots name={serviceName(service)} slots={slots} />
       </Section>
+      <CrashesSection name={id} />
       <Mounts service={service} />
       <Variables service={service} />
       <Section title="What changed">

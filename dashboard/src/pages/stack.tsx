@@ -3,8 +3,10 @@ import { removeStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack, statesByStack } from '../api/derived.js'
 import type { Service } from '../api/types.js'
 import { useUsage } from '../api/usage.js'
+import { logsHref } from '../model/log-search.js'
 import { StackMark } from '../parts/applications.js'
 import { UsageWarnings } from '../parts/charts.js'
+import { CrashesSection } from '../parts/crashes.js'
 import { DataSection } from '../parts/data.js'
 import { Deployments } from '../parts/deployments.js'
 import { ActionButton, mayAct } from '../parts/dialog.js'
@@ -37,6 +39,7 @@ function Details({ name, services }: StackProps) {
         <h1>{name}</h1>
         <StackMark states={states} />
         <div class="buttons">
+          <a href={logsHref({ stack: name })}>Search logs</a>
           <LogsButton stack={name} />
           {mayAct && (
             <>
@@ -65,6 +68,7 @@ function Details({ name, services }: StackProps) {
         <Table label="Services" columns={serviceColumns} rows={services} keyOf={({ ID }) => ID} empty="" />
         <UsageWarnings />
       </Section>
+      <CrashesSection name={name} />
       <DataSection of={names} />
     </>
   )

@@ -5,13 +5,20 @@ import { argv, type Argv } from '../../../src/model/text/shell.js'
 import { tables } from '../api/live.js'
 import { nodeName } from '../api/derived.js'
 import type { Task } from '../api/types.js'
+import { logsHref } from '../model/log-search.js'
 import { slotName } from '../model/slots.js'
 import { Command } from './copy.js'
 import { Logs } from './logs.js'
 import type { LogTarget } from '../api/logs.js'
 
 type Content =
-  | { readonly kind: 'logs'; readonly target: LogTarget; readonly name: string; readonly command: Argv }
+  | {
+      readonly kind: 'logs'
+      readonly target: LogTarget
+      readonly name: string
+      readonly command: Argv
+      readonly searchHref: string
+    }
   | { readonly kind: 'terminal'; readonly containerId: string; readonly name: string }
 
 const content = signal<Content | undefined>(undefined)
@@ -19,8 +26,9 @@ const content = signal<Content | undefined>(undefined)
 type LogSource = { readonly stack: string } | { readonly service: string } | { readonly task: Task }
 
 export function showLogs(of: LogSource): void {
+  const searchHref = logsHref('task' in of ? { service: of.task.ServiceID, task: of.task.ID } : of)
   const show = (target: LogTarget, name: string, command = argv('skep logs --follow', name)) =>
-    (content.value = { kind: 'logs', target, name, command })
+    (content.value = { kind: 'logs', target, name, command, searchHref })
   if ('stack' in of) show({ route: 'GET /skep/v1/stacks/{id}/logs', id: of.stack }, of.stack)
   else if ('task' in of)
     show(
@@ -78,6 +86,11 @@ export function Drawer() {
           {shown.kind === 'logs' ? 'Logs' : 'Terminal'} · {shown.name}
         </h2>
         <Command words={command} />
+        {shown.kind === 'logs' && (
+          <a href={shown.searchHref} onClick={close}>
+            Search
+          </a>
+        )}
         <button type="button" onClick={close}>
           Close
         </button>

@@ -5,6 +5,7 @@ import { tables } from '../api/live.js'
 import { readLogs } from '../api/logs.js'
 import type { ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
+import { logsHref } from '../model/log-search.js'
 import { findLastCrash } from '../model/slots.js'
 import { Ago, Await } from './layout.js'
 
@@ -14,7 +15,12 @@ const tail = 10
 export function LastLines({ serviceId, state, firstFailure }: ServiceState) {
   if (firstFailure !== undefined && firstFailure.lastLines.length > 0)
     return (
-      <Excerpt event="The first task failed" time={firstFailure.endedAt} lines={firstFailure.lastLines} />
+      <Excerpt
+        service={serviceId}
+        event="The first task failed"
+        time={firstFailure.endedAt}
+        lines={firstFailure.lastLines}
+      />
     )
   const task = findLastCrash(
     tasksByService.value.get(serviceId) ?? [],
@@ -28,7 +34,7 @@ function hadContainer({ Status }: Task): boolean {
   return !neverStarted(Status.State, Status.Failure) && Boolean(Status.ContainerStatus?.ContainerID)
 }
 
-function OfTask({ task: { ID, Status } }: { readonly task: Task }) {
+function OfTask({ task: { ID, ServiceID = '', Status } }: { readonly task: Task }) {
   const loaded = useLoaded(ID, async () => {
     const lines: string[] = []
     await readLogs(
@@ -37,18 +43,33 @@ function OfTask({ task: { ID, Status } }: { readonly task: Task }) {
       new AbortController().signal,
       (more) => lines.push(...more.map(({ text }) => text)),
     )
-    return { event: 'The last task ended', time: Status.Timestamp, lines }
+    return { service: ServiceID, event: 'The last task ended', time: Status.Timestamp, lines }
   })
   return <Await loaded={loaded}>{(excerpt) => <Excerpt {...excerpt} />}</Await>
 }
 
 interface ExcerptProps {
+  readonly service: string
   readonly event: string
   readonly time: string
   readonly lines: readonly string[]
 }
 
-function Excerpt({ event, time, lines }: ExcerptProps) {
+function Excerpt({ service, event, time, lines }: ExcerptProps) {
+  return (
+    <div class="excerpt">
+      <small>
+        {event} <Ago time={time} />, {lines.length === 0 ? 'without any output.' : 'with these last lines:'}
+      </small>
+      {lines.length > 0 && <LogEnd lines={lines} />}
+      <p>
+        <a href={logsHref({ service, at: time })}>Open the logs at that time</a>
+      </p>
+    </div>
+  )
+}
+
+export function LogEnd({ lines }: { readonly lines: readonly string[] }) {
   const box = useRef<HTMLPreElement>(null)
   const text = lines.join('\n')
   // Scroll to the end, because the cause of a crash is usually in the last lines.
@@ -56,15 +77,8 @@ function Excerpt({ event, time, lines }: ExcerptProps) {
     box.current?.scrollTo(0, box.current.scrollHeight)
   }, [text])
   return (
-    <div class="excerpt">
-      <small>
-        {event} <Ago time={time} />, {lines.length === 0 ? 'without any output.' : 'with these last lines:'}
-      </small>
-      {lines.length > 0 && (
-        <pre ref={box} class="logs short" tabIndex={0}>
-          {text}
-        </pre>
-      )}
-    </div>
+    <pre ref={box} class="logs short" tabIndex={0}>
+      {text}
+    </pre>
   )
 }

@@ -16,7 +16,7 @@ export function Timeline({ moments, onRollBack }: TimelineProps) {
   return (
     <ol class="timeline">
       {moments.map((moment) => {
-        const { time, mark, text, detail, href, times, revision } = moment
+        const { time, mark, text, detail, href, logsHref, times, revision } = moment
         return (
           <li key={`${time} ${text} ${detail}`}>
             <time dateTime={new Date(time).toISOString()} title={new Date(time).toLocaleString()}>
@@ -28,6 +28,12 @@ export function Timeline({ moments, onRollBack }: TimelineProps) {
               {detail !== '' && <span> {detail}</span>}
               {revision?.current === true && <span class="tag">now</span>}
               {times > 1 && <span class="quiet"> ({times} times)</span>}
+              {logsHref !== undefined && (
+                <span class="quiet">
+                  {' '}
+                  · <a href={logsHref}>Logs</a>
+                </span>
+              )}
               {revision !== undefined && revision.changes !== null && <Changes changes={revision.changes} />}
               {revision?.current === false && onRollBack !== undefined && (
                 <button type="button" class="quiet" onClick={() => onRollBack(revision)}>

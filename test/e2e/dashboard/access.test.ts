@@ -119,6 +119,7 @@ test('access to skep ui', { skip: needs('chromium') }, async (t) => {
         '/backups': 'The swarm makes no backups',
         '/users': 'There are no users',
         [`/services/${web}`]: 'What changed',
+        '/logs?service=web': 'No line matches.',
         '/swarm': 'certificate',
       }
       for (const [path, text] of Object.entries(pages)) {
