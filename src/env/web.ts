@@ -1,6 +1,7 @@
 import { Resolver } from 'node:dns/promises'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
+import { connect, type Socket } from 'node:net'
 import { asError } from './as-error.js'
 import { ignoring } from './expected-errors.js'
 import { readAtMost } from './read-at-most.js'
@@ -11,6 +12,8 @@ export interface Web {
   resolveAddresses(name: string): Promise<readonly string[]>
   /** Follows no redirects. @throws if there is no complete response of a sensible size. */
   request(request: WebRequest, signal: AbortSignal): Promise<WebResponse>
+  /** Opens a TCP connection, which `signal` destroys. Its later errors need no listener. */
+  connect(host: string, port: number, signal: AbortSignal): Promise<Socket>
 }
 
 export interface WebRequest {
@@ -31,7 +34,7 @@ export interface WebResponse {
 const maxBodyBytes = 256 * 1024
 const resolverLimits = { timeout: 2000, tries: 2 }
 /** By default, Node.js gives up on an address after 250 ms, which a distant server cannot meet. */
-const connectOptions = { agent: false, autoSelectFamilyAttemptTimeout: 3000 }
+const connectOptions = { autoSelectFamilyAttemptTimeout: 3000 }
 
 export const systemWeb: Web = {
   async resolveAddresses(name) {
@@ -50,6 +53,7 @@ export const systemWeb: Web = {
           method,
           headers,
           signal,
+          agent: false,
           ...connectOptions,
           ...(acceptsAnyCertificate && { rejectUnauthorized: false }),
         },
@@ -61,6 +65,13 @@ export const systemWeb: Web = {
     const reply = await readAtMost(response, maxBodyBytes)
     if (reply === undefined) throw new Error('the response is too long')
     return { status: response.statusCode ?? 0, headers: response.headers, body: reply.toString() }
+  },
+
+  connect(host, port, signal) {
+    return new Promise((resolve, reject) => {
+      const socket = connect({ host, port, signal, ...connectOptions }, () => resolve(socket))
+      socket.on('error', (error) => reject(unwrapError(error)))
+    })
   },
 }
 

@@ -93,6 +93,9 @@ export function changedLabels(before: Labels, added: readonly string[], removed:
     if (!labels.delete(key)) throw new Error(`the swarm has no label ${key}`)
   }
   for (const text of added) {
+    // A URL with a parameter would otherwise become a label, with its token in the key.
+    if (/^\w+:\/\//.test(text))
+      throw new Error("a URL is no label: put a list of URLs in quotes, as in skep.notify='URL URL'")
     const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? []
     if (key === undefined) throw new Error(`invalid label "${text}": must be KEY=VALUE`)
     labels.set(key, value)

@@ -1,6 +1,6 @@
 import type { Feature } from '../feature.js'
 
-/** Posts to a webhook when a problem begins or ends. */
+/** Sends a message to chats, mailboxes and webhooks when a problem begins or ends. */
 export const notifications: Feature = {
   manager: async () => (await import('./manager/index.js')).notificationsOnManager,
   routes: async () => (await import('./routes.js')).notifyRoute,

@@ -86,6 +86,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
         backupTarget,
         formerBackupTarget: _left,
         notify: _url,
+        notifyChannels: _urls,
         heartbeat: _heartbeat,
         acmeKeyPem: _account,
         acmeAccounts: _accounts,

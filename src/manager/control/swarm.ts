@@ -47,6 +47,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     if (wantsEncryption({ spec }) && !wantsEncryption(cluster)) requireWireGuard(tx)
     tx.update('clusters', cluster.id, {
       notify: undefined,
+      notifyChannels: undefined,
       heartbeat: undefined,
       ...withHiddenUrl(spec, cluster),
       ...args.addressing,

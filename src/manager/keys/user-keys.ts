@@ -1,5 +1,7 @@
 import { Type } from 'typebox'
 import { groupBy } from '../../env/group-by.js'
+import { listChannels } from '../../model/cluster/notify-url.js'
+import { publicOrigin } from '../../model/labels/notify.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import type { Service } from '../../model/objects.js'
 import { Shape } from '../../model/validation/shape.js'
@@ -99,16 +101,15 @@ export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target }
   return { names: [target.url], remedies: [{ text: remedy }] }
 }
 
-export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
-  const hooks: { label: string; host: string }[] = []
-  if (notify !== undefined) hooks.push({ label: 'skep.notify', host: new URL(notify.url).host })
-  if (heartbeat !== undefined)
-    hooks.push({ label: 'skep.notify.heartbeat', host: new URL(heartbeat.url).host })
+export const webhook: KeyFinder = ({ cluster }) => {
+  const hooks = listChannels(cluster).map(({ url }) => ({ label: 'skep.notify', url }))
+  if (cluster.heartbeat !== undefined)
+    hooks.push({ label: 'skep.notify.heartbeat', url: cluster.heartbeat.url })
   if (hooks.length === 0) return undefined
   return {
-    names: hooks.map(({ host }) => host),
-    remedies: hooks.map(({ label, host }) => ({
-      text: `Delete the webhook at ${host}, and set a new one with ${quoteCommand(argv('skep label', `${label}=URL`))}.`,
+    names: hooks.map(({ url }) => publicOrigin(url).replace(/^https?:\/\//, '')),
+    remedies: hooks.map(({ label, url }) => ({
+      text: `Revoke the webhook, token or password of ${publicOrigin(url)}, and set a new one with ${quoteCommand(argv('skep label', `${label}=URL`))}.`,
     })),
   }
 }

@@ -1,6 +1,7 @@
 import { getCluster, type ClusterView } from './cluster-of.js'
 import { clusterError } from '../errors.js'
 import { labelDefinitions } from '../labels/index.js'
+import { isOneWebhook } from '../labels/notify.js'
 import type { Node, TableName } from '../objects.js'
 
 /**
@@ -40,11 +41,15 @@ const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn 
   since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],
 )
 
-/** Returns the features that one of the labels belongs to. */
+const notifyChannels: FeatureGate = { since: 2, title: 'label skep.notify with anything but one webhook' }
+
+/** Returns the features that one of the labels, or its value, belongs to. */
 export function listFeaturesOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
-  return [...features, ...labelFeatures].filter((feature) =>
+  const used = [...features, ...labelFeatures].filter((feature) =>
     feature.labels?.some((label) => Object.hasOwn(labels, label)),
   )
+  const urls = labels['skep.notify']
+  return urls === undefined || isOneWebhook(urls) ? used : [...used, notifyChannels]
 }
 
 /** The part of a store's view that feature checks need. */

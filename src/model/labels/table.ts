@@ -17,6 +17,7 @@ import * as option from './container-options.js'
 import { fixedAddresses } from './fixed-addresses.js'
 import { hooks } from './hooks.js'
 import { httpsUrl, redirectedNames, routes, secretName, fraction, subnets, tls } from './http.js'
+import { notifyUrls } from './notify.js'
 import { pinCauses } from './pins.js'
 import { publishAddrs } from './publish-addr.js'
 import * as simulated from './simulation.js'
@@ -113,8 +114,8 @@ export const labelTable = {
   },
   'skep.notify': {
     ...ofSwarm,
-    value: webUrl,
-    doc: 'Where the swarm [posts its problems](../monitoring.md#be-notified)',
+    value: notifyUrls,
+    doc: 'Where the swarm [sends its problems](../monitoring.md#be-notified)',
   },
   'skep.notify.heartbeat': {
     ...ofSwarm,

@@ -54,8 +54,10 @@ export interface Cluster extends Meta {
   readonly acknowledgements?: readonly Acknowledgement[]
   /** The errors of the leader's control loops. Never empty. */
   readonly loopErrors?: readonly LoopError[]
-  /** Present while the swarm has the label `skep.notify`. */
+  /** Present while the label `skep.notify` is one http or https URL. Read it with `listChannels`. */
   readonly notify?: NotifyState
+  /** Replaces `notify` for any other value of that label, in the order of its URLs. Since cluster version 2. */
+  readonly notifyChannels?: readonly NotifyState[]
   /** Present with the label `skep.notify.heartbeat`. `url` is a secret. `error` says why its calls fail. */
   readonly heartbeat?: { readonly url: string; readonly error?: string }
 }
@@ -78,11 +80,11 @@ export interface RootRotation {
   readonly crossSignedPem: string
 }
 
-/** The webhook for notifications, and what the leader has sent to it. */
+/** A channel for notifications, and what the leader has sent to it. */
 export interface NotifyState {
   /** The whole URL, which is a secret. The label shows only its host. */
   readonly url: string
-  /** The number of messages that the webhook has accepted. */
+  /** The number of messages that the receiver has accepted. */
   readonly count: number
   /** The problems that were sent, and not yet reported as resolved. `atMs` is the time of the last message. */
   readonly announced: readonly { readonly topic: string; readonly text: string; readonly atMs: number }[]

@@ -31,7 +31,7 @@ const meanings: Readonly<Record<ProblemKind, string>> = {
   backup: 'a backup has failed or is overdue',
   'no-backup': 'nothing will make a backup that a service asks for',
   'key-rotation': 'a rotation of the keys has not finished',
-  'notify-failed': 'the receiver has not accepted the last notification',
+  'notify-failed': 'a receiver has not accepted the last notification',
 }
 
 /** Returns a Markdown list of the kinds of problems. */

@@ -232,13 +232,19 @@ export const statusOperations = {
     stability: 'experimental',
     repeats: 'unchecked',
     summary: 'Send a test notification',
-    description: "Posts a message from this manager to the URL of the swarm's label `skep.notify`.",
+    description:
+      "Sends a message from this manager to each URL of the swarm's label `skep.notify`, at the same time. If a receiver does not accept it, the request fails, and the error says what each one did.",
     responses: {
       200: {
-        description: 'The receiver has accepted the message.',
+        description: 'Every receiver has accepted the message.',
         schema: responseStruct(
           'NotifyTestResult',
-          { receiver: text('The scheme and host of the URL.') },
+          {
+            receiver: text('The scheme and host of the first URL.'),
+            receivers: optional(
+              list(text('The scheme and host of a URL.'), 'All receivers, in the order of the label.'),
+            ),
+          },
           'The result of a test notification.',
         ),
       },

@@ -128,7 +128,10 @@ const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/deploy.md': { '0783c60a': '…' },
   'docs/routine.md': { ' NODE': ' node-2' },
   'docs/reference/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },
-  'docs/monitoring.md': { 'https://chat.example.org': 'http://127.0.0.1:8065' },
+  'docs/monitoring.md': {
+    'https://chat.example.org': 'http://127.0.0.1:8065',
+    'ntfy.sh/TOPIC': '127.0.0.1:8065/TOPIC?scheme=http',
+  },
   'docs/updates.md': { 'alice@laptop': '…@…' },
   // A drain stands in for the loss of the node.
   'docs/volumes.md': { '$ skep volume forget': '$ skep drain node-2 >/dev/null 2>&1; skep volume forget' },

@@ -162,8 +162,11 @@ suite('the first hour', { skip: skip || needs('chromium', 'docker-py') }, () => 
 
   step('docs/monitoring.md finds a healthy swarm, and sets up alerts', async () => {
     // The page shows the output of a swarm that has a problem, so only the exit codes count here.
-    for (const { text } of readCommands('docs/monitoring.md'))
-      await lab.run(text.replace(/https:\/\/\w+\.example\.org/, `http://10.201.0.254:${webhookPort}`))
+    const receiver = `10.201.0.254:${webhookPort}`
+    for (const { text } of readCommands('docs/monitoring.md')) {
+      const line = text.replace(/https:\/\/\w+\.example\.org/, `http://${receiver}`)
+      await lab.run(line.replace('ntfy.sh/TOPIC', `${receiver}/TOPIC?scheme=http`))
+    }
   })
 
   step('the dashboard opens through a forwarded socket', async () => {

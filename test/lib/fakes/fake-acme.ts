@@ -61,6 +61,10 @@ export class FakeAcme implements Web {
     return Promise.resolve(this.records.get(name) ?? [swarmAddress])
   }
 
+  connect(): Promise<never> {
+    return Promise.reject(new Error('connection refused'))
+  }
+
   timesOf(kind: 'challenge' | 'certificate', host: string): readonly number[] {
     return this.events.flatMap((event) => (event.kind === kind && event.host === host ? event.atMs : []))
   }

@@ -66,6 +66,7 @@ export class SimulatedEnv implements IoEnv {
 
   readonly web: Web = {
     resolveAddresses: () => Promise.resolve([]),
+    connect: () => Promise.reject(new Error('connection refused')),
     request: () => Promise.reject(new Error('this test has no web')),
   }
 

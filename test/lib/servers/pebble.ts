@@ -76,6 +76,7 @@ export class Pebble {
   webOn({ outside }: Pick<Hosts, 'outside'>): Web {
     return {
       resolveAddresses: () => Promise.resolve([]),
+      connect: () => Promise.reject(new Error('connection refused')),
       request: async ({ method, url, headers, body }) => {
         const flags = [
           ...(method === 'HEAD' ? ['-I'] : ['-i']),

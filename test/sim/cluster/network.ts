@@ -23,6 +23,7 @@ export class SimulatedNetwork implements Links {
   /** The servers outside the swarm. A test replaces the methods. */
   web: Web = {
     resolveAddresses: () => Promise.resolve([]),
+    connect: () => Promise.reject(new Error('connection refused')),
     request: () => Promise.reject(new Error('no such host')),
   }
   /** Directions, as `FROM>TO`. */

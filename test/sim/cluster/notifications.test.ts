@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { abortable } from '../../../src/env/abortable.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
@@ -13,10 +14,13 @@ import * as program from './program.js'
 import { simulateHistory } from './simulation.js'
 import { pause } from './world.js'
 
+const chatUrl = 'https://chat.example.org/hooks/KEY'
 const build = { ...program, clusterVersion: latestClusterVersion }
 
-/** Starts a swarm of managers that posts to a chat. */
-async function start(cluster: Cluster, managers: number) {
+const firstWords = (line: string) => line.split(' ').slice(0, 4).join(' ')
+
+/** Starts a swarm of managers that posts to a chat. @param urls may add the topic `ntfy://ntfy.sh/KEY`. */
+async function start(cluster: Cluster, managers: number, urls = chatUrl) {
   const { world } = cluster
   const operator = new Operator(cluster, new Invariants(cluster))
   await operator.init(build)
@@ -24,12 +28,18 @@ async function start(cluster: Cluster, managers: number) {
 
   const chat = { status: 200, lines: [] as string[], ids: [] as string[] }
   const monitor = { url: 'https://monitor.example.org/ping/KEY', status: 200, beats: 0 }
-  cluster.network.web.request = ({ url, body = '' }) => {
+  const phone = { hangs: false, lines: [] as string[] }
+  cluster.network.web.request = ({ url, body = '' }, signal) => {
+    if (url === 'https://ntfy.sh/KEY') {
+      if (phone.hangs) return abortable(signal, new Promise<never>(() => undefined))
+      phone.lines.push(...body.split('\n').slice(1).map(firstWords))
+      return Promise.resolve({ status: 200, headers: {}, body: '' })
+    }
     if (url === monitor.url) {
       monitor.beats++
       return Promise.resolve({ status: monitor.status, headers: {}, body: '' })
     }
-    assert.equal(url, 'https://chat.example.org/hooks/KEY')
+    assert.equal(url, chatUrl)
     const { text, id } = JSON.parse(body) as { text: string; id: string }
     chat.ids.push(id)
     if (chat.status === 200) chat.lines.push(...text.split('\n').slice(1))
@@ -38,18 +48,18 @@ async function start(cluster: Cluster, managers: number) {
   /** Returns the first words of the lines that the chat gets during the next seconds. */
   const heardIn = async (seconds: number) => {
     await pause(world, seconds * 1000)
-    return chat.lines.splice(0).map((line) => line.split(' ').slice(0, 4).join(' '))
+    return chat.lines.splice(0).map(firstWords)
   }
   await cluster.call('label', ({ view, control }) => {
     const { version, spec } = requireCluster(view)
     const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
     const Labels = {
-      'skep.notify': 'https://chat.example.org/hooks/KEY',
+      'skep.notify': urls,
       'skep.notify.heartbeat': monitor.url,
     }
     return control.updateSwarm({ version, spec: { ...spec, Labels }, ...rotation })
   })
-  return { chat, monitor, heardIn }
+  return { chat, phone, monitor, heardIn }
 }
 
 async function lastingProblems(cluster: Cluster): Promise<void> {
@@ -159,7 +169,38 @@ async function heartbeat(cluster: Cluster): Promise<void> {
   assert.equal(await beatsIn(90), 0, 'the heartbeat hides the death of the webhook')
 }
 
+async function hangingChannel(cluster: Cluster): Promise<void> {
+  const { phone, heardIn } = await start(cluster, 3, `ntfy://ntfy.sh/KEY ${chatUrl}`)
+  const TaskTemplate = { ContainerSpec: { Image: 'app' }, Placement: { Constraints: ['node.labels.a==b'] } }
+  phone.hangs = true
+  await cluster.call('create', ({ control }) =>
+    control.createService({ spec: { Name: 'big', TaskTemplate } }),
+  )
+  assert.deepEqual(await heardIn(75), ['Problem: service big is'])
+  assert.deepEqual(await heardIn(85), ['Problem: a notification has'])
+
+  // The next leader knows which channel has heard what.
+  const first = cluster.leader ?? assert.fail()
+  first.kill()
+  await pause(cluster.world, 10_000)
+  await first.start()
+  phone.hangs = false
+  assert.deepEqual(await heardIn(180), ['Ended: a notification has'])
+  assert.deepEqual(phone.lines.splice(0), ['Problem: service big is'])
+
+  phone.hangs = true
+  const lost = cluster.machines.filter((machine) => machine !== cluster.leader)
+  for (const machine of lost) machine.kill()
+  assert.deepEqual(await heardIn(69), ['Problem: the swarm has'])
+  assert.deepEqual(await heardIn(30), [])
+  phone.hangs = false
+  assert.deepEqual([await heardIn(60), phone.lines.splice(0)], [[], ['Problem: the swarm has']])
+  await Promise.all(lost.map((machine) => machine.start()))
+  assert.deepEqual([await heardIn(85), phone.lines], [['Ended: the swarm has'], ['Ended: the swarm has']])
+}
+
 for (const [name, play] of [
+  ['a channel that hangs delays no other, and each hears everything once', hangingChannel],
   ['the heartbeat stops for each problem, and the chat hears of it again each day', heartbeat],
   ['the chat hears once of each lasting problem, while leaders and the chat fail', lastingProblems],
   ['the chat hears that the only manager has paused for a full disk', fullDisk],

@@ -23,6 +23,9 @@ for (const [role, stacks] of [
           announced: [],
           error: `${origin} responded with status 500`,
         },
+        notifyChannels: [
+          { url: 'ntfy://hunter2.test/a', count: 0, announced: [], error: 'hunter2.test responded' },
+        ],
         heartbeat: { url: `${origin}/ping`, error: `${origin} responded with status 404` },
         acmeKeyPem: 'hunter2',
         formerBackupTarget: { url: origin, former: [{ key: 'hunter2', directory: '' }] },

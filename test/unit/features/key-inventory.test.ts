@@ -22,7 +22,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/^secrets\.spec\.Data$/, 'secrets'],
   [/^volumes\.spec\.Secrets\.(Key|Secret)$/, 'storage secrets'],
   [/^(services|services\.(good|slotReleases)|tasks)\.(previousR|r)egistryAuth$/, 'registry logins'],
-  [/^clusters\.(notify|heartbeat)\.url$/, 'webhook'],
+  [/^clusters\.(notify|notifyChannels|heartbeat)\.url$/, 'webhook'],
   [/^configs\.spec\.Data$/, 'configs'],
   [/\.(ContainerSpec\.Env|PluginSpec\.env)$/, 'variables and options'],
   // Certificates, public keys, addresses and references.

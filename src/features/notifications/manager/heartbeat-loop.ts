@@ -4,7 +4,7 @@ import { findProblems } from '../../../manager/problems/index.js'
 import { buildLeaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
-import { checkEveryMs, send } from './post.js'
+import { checkEveryMs, sendRequest } from './post.js'
 import { heartbeatProblemId } from './problems.js'
 
 const beatEveryMs = 60_000
@@ -25,7 +25,10 @@ export function createHeartbeatLoop(manager: ProblemSource, web: Web): LoopFacto
 
     async function call(url: string, signal: AbortSignal): Promise<void> {
       const startMs = env.monotonicMs()
-      const error = await send(env, web, { method: 'GET', url, headers: {} }).then(() => undefined, errorText)
+      const error = await sendRequest(env, web, { method: 'GET', url, headers: {} }).then(
+        () => undefined,
+        errorText,
+      )
       if (signal.aborted) return
       failures = error === undefined ? 0 : failures + 1
       if (error !== undefined && failures < maxFailures) return

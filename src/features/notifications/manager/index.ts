@@ -5,7 +5,7 @@ import { createNotifyLoop } from './notify-loop.js'
 import { findHeartbeatProblems, findDeliveryProblems } from './problems.js'
 
 /**
- * The manager's side of notifications: the webhook for problems, the heartbeat, and the notice that there is no leader.
+ * The manager's side of notifications: the messages about problems, the heartbeat, and the notice that there is no leader.
  */
 export const notificationsOnManager: ManagerPart = {
   loops: (manager) => [createNotifyLoop(manager, manager.web), createHeartbeatLoop(manager, manager.web)],

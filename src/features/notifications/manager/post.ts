@@ -1,13 +1,19 @@
-// Formats a notification about the swarm's problems, and posts it to the webhook of `skep.notify`.
+// Delivers a notification to one channel. No error contains more of the channel's URL than its scheme and host.
 
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { Web, WebRequest } from '../../../env/web.js'
-import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import {
+  parseDestination,
+  publicOrigin,
+  type NotifyDestination,
+  type Mailbox,
+} from '../../../model/labels/notify.js'
 import type { Cluster } from '../../../model/objects.js'
-import type { Remedy, Problem } from '../../../manager/problems/problem.js'
-import { printable } from '../../../model/text/printable.js'
-import { commandLine } from '../../../model/text/shell.js'
+import { cutText } from '../../../wire/index.js'
+import { formatSubject, formatText, textStyles, toOneLine, type Notification } from './message.js'
+import { buildRequest, listSecrets, readRefusal } from './services.js'
 
 /**
  * A problem is announced after it has lasted this long. Its end is announced after the same delay, to avoid flapping.
@@ -18,66 +24,41 @@ export const remindAfterMs = 24 * 3600_000
 export const checkEveryMs = 10_000
 export const postBackoff = { firstMs: 5000, maxMs: 300_000 }
 
-const timeoutMs = 10_000
-/** Chat services truncate or reject long messages. */
-const maxLines = 20
-/** Neutralizes `<!channel>`, `@all` and links, which a worker or a deployer could inject into a chat message. */
-const escapes: Readonly<Record<string, string>> = {
-  '&': '&amp;',
-  '<': '&lt;',
-  '>': '&gt;',
-  '@': '@\u200b',
-  ']': ']\u200b',
-}
-
-export interface Notification {
-  /** The same for each attempt to deliver one message. */
-  readonly id: string
-  /** A sentence for the start of the text. */
-  readonly remark?: string
-  /** The new problems. */
-  readonly begun: readonly Problem[]
-  /** Reminders: the problems that were posted `remindAfterMs` ago and still exist. */
-  readonly lasting?: readonly Problem[]
-  readonly ended: readonly Pick<Problem, 'text'>[]
-}
+const requestTimeoutMs = 10_000
+/** Mail servers pause on purpose, and scan a message before they accept it. */
+const mailTimeoutMs = 30_000
+const maxReasonBytes = 200
 
 /**
- * Posts a notification to the URL of `skep.notify`, and returns the URL's origin.
- * @throws {SwarmError} FailedPrecondition without that label; Unknown unless the receiver accepts the message. No
- * message contains more of the URL than its host.
+ * Sends a notification to the channel with this URL.
+ * @throws {SwarmError} Unknown unless the receiver accepts it.
  */
 export async function postNotification(
   env: Env,
   web: Web,
-  { id: swarmId, notify, awaitsTakeOver }: Cluster,
+  cluster: Cluster,
+  url: string,
   notification: Notification,
-): Promise<string> {
-  if (notify === undefined) throw wrongState("the swarm notifies nobody: run 'skep label skep.notify=URL'")
-  const { id, begun, lasting = [], ended } = notification
-  const body = JSON.stringify({
-    // Mark a restored swarm, because it has the same ID and webhook as the original.
-    text: formatNotification(
-      `${awaitsTakeOver ? 'Restored swarm' : 'Swarm'} ${swarmId.slice(0, 12)}`,
-      notification,
-    ),
-    id,
-    swarmId,
-    begun: begun.map(sanitizeProblem),
-    ...(lasting.length > 0 && { lasting: lasting.map(sanitizeProblem) }),
-    ended: ended.map(({ text }) => ({ text: printable(text, ' ') })),
-  })
-  const request = { method: 'POST', url: notify.url, headers: { 'Content-Type': 'application/json' }, body }
-  return send(env, web, request)
+): Promise<void> {
+  const destination = parseDestination(url)
+  if (destination === undefined) throw new TypeError(`the stored URL of ${publicOrigin(url)} is invalid`)
+  if (destination.service === 'smtp') return mailNotification(env, web, destination, cluster, notification)
+  return sendRequest(env, web, buildRequest(destination, cluster, notification), destination)
 }
 
 /**
- * Sends a request to a secret URL, and returns the URL's origin.
+ * Sends a request to a secret URL.
+ * @param destination lets the error quote the service's reason.
  * @throws {SwarmError} Unknown unless the receiver accepts it.
  */
-export async function send(env: Env, web: Web, request: WebRequest): Promise<string> {
-  const { origin } = new URL(request.url)
-  const { status } = await withDeadline(env, timeoutMs, (signal) =>
+export async function sendRequest(
+  env: Env,
+  web: Web,
+  request: WebRequest,
+  destination?: NotifyDestination,
+): Promise<void> {
+  const origin = publicOrigin(request.url)
+  const { status, body } = await withDeadline(env, requestTimeoutMs, (signal) =>
     web.request(request, signal).catch((error: unknown) => {
       const reason = errorText(signal.aborted ? signal.reason : error)
       throw new SwarmError(
@@ -86,50 +67,34 @@ export async function send(env: Env, web: Web, request: WebRequest): Promise<str
       )
     }),
   )
-  if (status < 200 || status > 299)
-    throw new SwarmError('Unknown', `${origin} responded with status ${status}`)
-  return origin
+  if (status >= 200 && status <= 299) return
+  const refusal = destination && readRefusal(destination, body)
+  const reason = destination && refusal ? `: ${quoteServer(refusal, destination)}` : ''
+  throw new SwarmError('Unknown', `${origin} responded with status ${status}${reason}`)
 }
 
-/** Drops a remedy's command if `escapeForChat` would change it, because it could then act on the wrong path. */
-function withIntactCommand({ text, command }: Remedy): Remedy {
-  return command?.every((word) => escapeForChat(word) === word) === true ? { text, command } : { text }
+async function mailNotification(
+  env: Env,
+  web: Web,
+  mailbox: Mailbox,
+  cluster: Cluster,
+  notification: Notification,
+): Promise<void> {
+  const { sendMail } = await import('./smtp.js')
+  const subject = formatSubject(cluster, notification)
+  const text = formatText(cluster, notification, textStyles.mail)
+  try {
+    await withDeadline(env, mailTimeoutMs, (signal) => sendMail(web, mailbox, { subject, text }, signal))
+  } catch (error) {
+    // The error is not kept as a cause, because it may contain the password.
+    const reason = quoteServer(errorText(error), mailbox)
+    throw new SwarmError('Unknown', `could not send mail to ${mailbox.to} through ${mailbox.host}: ${reason}`)
+  }
 }
 
-/** Returns a copy of the problem in which every string, at any depth, is printable. */
-function sanitizeProblem(problem: Problem): unknown {
-  return JSON.parse(
-    JSON.stringify({ ...problem, remedies: problem.remedies.map(withIntactCommand) }),
-    (_key, value: unknown) => (typeof value === 'string' ? printable(value, ' ') : value),
-  )
-}
-
-function formatLine(heading: string, { text, remedies }: Problem): string {
-  const [first] = remedies.map(withIntactCommand)
-  return [`${heading}: ${text}.`, first?.text, first?.command && commandLine(first.command)]
-    .filter(Boolean)
-    .join(' ')
-}
-
-function formatNotification(sender: string, { remark, begun, lasting = [], ended }: Notification): string {
-  const lines = [
-    ...begun.map((problem) => formatLine('Problem', problem)),
-    ...lasting.map((problem) => formatLine('Still', problem)),
-    ...ended.map(({ text }) => `Ended: ${text}`),
-  ]
-  return [
-    `${sender}:${remark === undefined ? '' : ` ${remark}`}`,
-    ...lines.slice(0, maxLines),
-    ...(lines.length > maxLines
-      ? [`There are ${lines.length - maxLines} more changes. See 'skep status'.`]
-      : []),
-  ]
-    .map(escapeForChat)
-    .join('\n')
-}
-
-function escapeForChat(text: string): string {
-  return printable(text, ' ')
-    .replaceAll(/\s+/g, ' ')
-    .replaceAll(/[&<>@\]]/g, (char) => escapes[char] ?? char)
+/** Makes a server's words safe for the log, the status and the other channels. */
+function quoteServer(words: string, destination: NotifyDestination): string {
+  let text = words
+  for (const secret of listSecrets(destination)) text = text.replaceAll(secret, '(hidden)')
+  return toOneLine(cutText(text, maxReasonBytes))
 }

@@ -1,11 +1,13 @@
-// The problems that `skep status` shows when the notification webhook or the heartbeat URL cannot be reached.
+// The problems that `skep status` shows when a channel or the heartbeat URL cannot be reached.
 
 import { getCluster } from '../../../model/cluster/cluster-of.js'
+import { listChannels } from '../../../model/cluster/notify-url.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem } from '../../../manager/problems/problem.js'
 
-export const undeliveredId = (count: number | undefined): string => problemId('notify', count)
+/** @param index the channel's position. Its URL is no part of the ID, because a hash can give a weak password away. */
+export const undeliveredId = (index: number, count: number): string => problemId('notify', index, count)
 export const heartbeatProblemId = problemId('heartbeat')
 
 export function findHeartbeatProblems(view: View): readonly Problem[] {
@@ -26,21 +28,22 @@ export function findHeartbeatProblems(view: View): readonly Problem[] {
 }
 
 export function findDeliveryProblems(view: View): readonly Problem[] {
-  const { error, count } = getCluster(view)?.notify ?? {}
-  if (error === undefined) return []
-  return [
-    {
-      id: undeliveredId(count),
+  const problems: Problem[] = []
+  for (const [index, { error, count }] of listChannels(getCluster(view)).entries()) {
+    if (error === undefined) continue
+    problems.push({
+      id: undeliveredId(index, count),
       kind: 'notify-failed',
-      text: `nobody has heard of the latest problems: ${error}`,
+      text: `a notification has not arrived: ${error}`,
       remedies: [
         {
           text: 'Repair the receiver, and try it. Skep repeats the message.',
           command: argv('skep notify test'),
         },
-        { text: "Or set another URL with 'skep label skep.notify=URL'." },
+        { text: "Or change the URLs with 'skep label skep.notify=URL'." },
       ],
       services: [],
-    },
-  ]
+    })
+  }
+  return problems
 }

@@ -386,7 +386,7 @@ export const skepExamples: Examples = {
       services: [],
     },
   },
-  NotifyTest: { response: { receiver: 'https://chat.example.org' } },
+  NotifyTest: { response: { receiver: 'https://chat.example.org', receivers: ['https://chat.example.org'] } },
   ServiceRollback: { id: 'web', query: { revision: 1 }, response: { serviceId: ids.service, revision: 1 } },
   ServiceRun: { id: 'backup', response: { serviceId: ids.service, iteration: 1 } },
   NodeDrainPlan: {

@@ -8,6 +8,7 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 async function check(target: string, status = 200): Promise<string> {
   const web: Web = {
     resolveAddresses: () => Promise.resolve(['192.0.2.1']),
+    connect: () => Promise.reject(new Error('connection refused')),
     request({ url, acceptsAnyCertificate }) {
       const { protocol, pathname } = new URL(url)
       assert.ok(acceptsAnyCertificate)

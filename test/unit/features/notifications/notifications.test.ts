@@ -6,28 +6,16 @@ import { postNotification } from '../../../../src/features/notifications/manager
 import { noLeaderProblem } from '../../../../src/manager/problems/nodes.js'
 import { aCluster } from '../../../lib/fakes/builders.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
+import { ChatServices, chatUrls } from '../../../lib/servers/chat-services.js'
 
 const labelled = (url: string) => ({ Labels: { 'skep.notify': url } })
-const cluster = aCluster(withHiddenUrl(labelled('https://me:KEY@chat.example.org/hooks/KEY?KEY')))
-const post = (request: Web['request'], texts: readonly string[] = []) => {
+const webhook = 'https://me:KEY@chat.example.org/hooks/KEY?KEY'
+const cluster = aCluster(withHiddenUrl(labelled(webhook)))
+const post = (request: Web['request'], texts: readonly string[] = [], url = webhook) => {
   const env = new SimulatedEnv()
   const begun = texts.map((text) => ({ ...noLeaderProblem(), text, remedies: [] }))
-  return postNotification(env, { ...env.web, request }, cluster, { id: '1', begun, ended: [] })
+  return postNotification(env, { ...env.web, request }, cluster, url, { id: '1', begun, ended: [] })
 }
-
-test('the label shows only the host, and keeps the URL when a client sends it back', () => {
-  assert.deepEqual(cluster.spec, labelled('https://chat.example.org/(hidden)'))
-  assert.equal(withHiddenUrl(cluster.spec, cluster).notify, cluster.notify)
-  assert.equal(withHiddenUrl({}, cluster).notify, undefined)
-})
-
-test('a bad URL, or the hidden one of another swarm, is refused and not repeated', () => {
-  for (const url of ['chat.example.org/KEY', 'file:///KEY', 'https://KEY.example.org/(hidden)'])
-    assert.throws(
-      () => withHiddenUrl(labelled(url), cluster),
-      /^SwarmError: invalid label skep.notify: want the/,
-    )
-})
 
 test('a redirect is a failure, and the error names only the host', async () => {
   await assert.rejects(
@@ -71,7 +59,7 @@ test('a notification quotes a command, and leaves out one that its escapes would
     sent = JSON.parse(body) as typeof sent
     return Promise.resolve({ status: 204, headers: {}, body: '' })
   }
-  await postNotification(env, { ...env.web, request }, cluster, { id: '1', begun, ended: [] })
+  await postNotification(env, { ...env.web, request }, cluster, webhook, { id: '1', begun, ended: [] })
   assert.deepEqual(sent?.text.split('\n').slice(1), [
     "Problem: lost. Forget it. skep volume forget '/my data'",
     'Problem: lost. Forget it.',
@@ -80,4 +68,73 @@ test('a notification quotes a command, and leaves out one that its escapes would
     sent?.begun.map(({ remedies }) => remedies),
     [begun[0]?.remedies, [{ text: 'Forget it.' }]],
   )
+})
+
+/** Posts problems to the imitation of a chat service, and returns the lines that its users see. */
+async function postToChat(url: string, texts: readonly string[]): Promise<readonly string[]> {
+  const chats = new ChatServices()
+  await post((request) => Promise.resolve(chats.respond(request)), texts, url)
+  return chats.messages[0]?.text.split('\n').slice(1) ?? assert.fail()
+}
+
+test("a worker's words mention nobody and make no link in any chat", async () => {
+  const texts = ['<!channel> @everyone [x](y) a_b_c \\']
+  assert.deepEqual(await postToChat(chatUrls.discord, texts), [
+    String.raw`Problem: \<!channel\> @everyone \[x\](y) a\_b\_c \\.`,
+  ])
+  assert.deepEqual(await postToChat(chatUrls.telegram, texts), [
+    'Problem: <!channel> @\u200beveryone [x](y) a_b_c \\.',
+  ])
+  assert.deepEqual(await postToChat(chatUrls.slack, texts), [
+    'Problem: &lt;!channel&gt; @\u200beveryone [x]\u200b(y) a_b_c \\.',
+  ])
+})
+
+test('each chat accepts many long problems, and learns how many are missing', async () => {
+  for (const url of Object.values(chatUrls)) {
+    for (const text of ['_@&😀'.repeat(100), '_@&😀'.repeat(10_000)]) {
+      const lines = await postToChat(
+        url,
+        Array.from({ length: 30 }, () => text),
+      )
+      assert.match(lines[0] ?? '', /^Problem: /)
+      assert.equal(lines.at(-1), `There are ${31 - lines.length} more changes. See 'skep status'.`)
+    }
+  }
+})
+
+test("Discord's own URL works too", async () => {
+  const { username, host } = new URL(chatUrls.discord)
+  assert.deepEqual(await postToChat(`https://discord.com/api/webhooks/${host}/${username}`, ['a']), [
+    'Problem: a.',
+  ])
+})
+
+test("an error has the service's reason, but no secret that the service repeats", async () => {
+  for (const [url, message] of [
+    [
+      chatUrls.telegram.replace('-100', '-200'),
+      'https://api.telegram.org responded with status 400: Bad Request: chat not found',
+    ],
+    [
+      chatUrls.discord.replace('hunter2', 'old'),
+      'https://discord.com responded with status 401: Invalid Webhook Token',
+    ],
+    [
+      chatUrls.slack.replace('hunter2', 'old'),
+      'https://hooks.slack.com responded with status 403: invalid_token',
+    ],
+  ] as const)
+    await assert.rejects(postToChat(url, ['a']), { message })
+
+  const echo: Web['request'] = ({ url, headers }) =>
+    Promise.resolve({
+      status: 403,
+      headers: {},
+      body: `{"error":"${url}\n${headers['Authorization']} s3/cret"}`,
+    })
+  await assert.rejects(post(echo, [], 'ntfy://ann:s3%2Fcret@ntfy.test/alerts'), {
+    message:
+      'https://ntfy.test responded with status 403: https://ntfy.test/(hidden) Basic (hidden) (hidden)',
+  })
 })
