@@ -16,6 +16,7 @@ import { AuditPage } from './pages/audit.js'
 import { BackupPage } from './pages/backup.js'
 import { BackupsPage } from './pages/backups.js'
 import { ChangesPage } from './pages/changes.js'
+import { HistoryPage } from './pages/history.js'
 import { LogsPage } from './pages/logs.js'
 import { NetworkPage, NetworksPage } from './pages/networks.js'
 import { NodePage } from './pages/node.js'
@@ -42,6 +43,7 @@ const routes = new Map<string, ComponentType<{ readonly id: string }>>([
   ['services/ID', ServicePage],
   ['logs', LogsPage],
   ['sites', SitesPage],
+  ['history', HistoryPage],
   ['backups', BackupsPage],
   ['backups/ID', BackupPage],
   ['nodes', NodesPage],

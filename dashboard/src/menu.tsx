@@ -25,6 +25,13 @@ export const pages: readonly Page[] = [
     isUsed: () => true,
   },
   {
+    title: 'History',
+    path: '/ui/history',
+    key: 'h',
+    icon: 'M2 2v12h12M4 11l3-5l3 3l4-6',
+    isUsed: () => true,
+  },
+  {
     title: 'Services',
     path: '/ui/services',
     key: 's',

@@ -1,11 +1,17 @@
 import { computed, signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
-import type { ResourceUsage, Usage, usageOperation } from '../../../src/routes/schema/usage.js'
+import type {
+  ResourceUsage,
+  Usage,
+  UsageHistory,
+  UsageMark,
+  usageOperation,
+} from '../../../src/routes/schema/usage.js'
 import { poll, type Loaded } from './use.js'
 import { call } from './http.js'
 import type { QueryOf } from '../../../src/routes/schema/infer.js'
 
-export type { ResourceUsage }
+export type { ResourceUsage, UsageHistory, UsageMark }
 export type Resources = Pick<Usage['tasks'][number], 'nanoCpus' | 'memoryBytes'>
 export type Disk = NonNullable<Usage['nodes'][number]['disk']>
 

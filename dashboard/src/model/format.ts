@@ -9,9 +9,11 @@ export function formatBytes(count: number): string {
 /** Formats nano-CPUs as CPUs: 1,500,000,000 becomes `1.5`. */
 export const formatCpus = (nanoCpus: number): string => String(Math.round(nanoCpus / 1e7) / 100)
 
+export const formatNumber = (number: number): string => number.toLocaleString('en')
+
 /** Formats a count with its noun: `1 task`, `3 tasks`. */
 export const count = (number: number, noun: string): string =>
-  `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`
+  `${formatNumber(number)} ${noun}${number === 1 ? '' : 's'}`
 
 /** Formats a length of time: `40 s`, `3 days`. */
 export function formatDuration(ms: number): string {
@@ -58,6 +60,16 @@ export function formatExactDate(time: string): string {
   const ms = Date.parse(time)
   return Number.isNaN(ms) ? time : exactCalendar.format(ms)
 }
+
+const weekClock = new Intl.DateTimeFormat('en', {
+  weekday: 'short',
+  hour: '2-digit',
+  minute: '2-digit',
+  hourCycle: 'h23',
+})
+
+/** Formats a time of the last week in the browser's time zone: `Sun 03:00`. */
+export const formatClock = (time: number | string): string => weekClock.format(new Date(time))
 
 const list = new Intl.ListFormat('en-GB')
 /** Formats `a, b and c`. */

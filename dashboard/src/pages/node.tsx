@@ -4,7 +4,7 @@ import { tables } from '../api/live.js'
 import type { Node, Task } from '../api/types.js'
 import { usageOfNode, usageOfTask, useUsage } from '../api/usage.js'
 import { isActive, slotName } from '../model/slots.js'
-import { Charts } from '../parts/charts.js'
+import { UsageSection } from '../parts/history.js'
 import { ask, mayAdminister, type Action } from '../parts/dialog.js'
 import { Fact, Section } from '../parts/layout.js'
 import { DiskMeter, listUsageColumns } from '../parts/meter.js'
@@ -53,7 +53,7 @@ export function NodePage({ id }: { readonly id: string }) {
         <Fact name="Labels">{labels.map(([name, value]) => `${name}=${value}`).join(', ')}</Fact>
         <Fact name="Disk">{used?.disk && <DiskMeter disk={used.disk} />}</Fact>
       </dl>
-      <Charts of={used} limitName="total" />
+      <UsageSection scope={{ node: id }} current={used} />
       <Section title="Tasks">
         <Table label="Tasks" columns={columns} rows={tasks} keyOf={({ ID }) => ID} empty="It has no tasks." />
       </Section>

@@ -2,7 +2,7 @@ import { hostname, nodeAddress, nodes, underDiskPressure, countNodeTasks } from 
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import type { Mark } from '../model/marks.js'
-import { UsageWarnings } from '../parts/charts.js'
+import { UsageWarnings } from '../parts/missing.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { State } from '../parts/mark.js'
 import { DiskMeter, listUsageColumns } from '../parts/meter.js'

@@ -8,7 +8,7 @@ import { formatBytes, count, formatCpus } from '../model/format.js'
 import { toMoment, timeline } from '../model/timeline.js'
 import { Applications } from '../parts/applications.js'
 import { Spark } from '../parts/chart.js'
-import { UsageWarnings } from '../parts/charts.js'
+import { UsageWarnings } from '../parts/missing.js'
 import { Section } from '../parts/layout.js'
 import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
@@ -99,6 +99,9 @@ function Capacity() {
         empty=""
       />
       <UsageWarnings />
+      <p>
+        <a href="/ui/history">What happened in the last day</a>
+      </p>
       {all.length > fullest.length && (
         <p class="quiet">
           The {busiestNodes} fullest of <a href="/ui/nodes">{all.length} nodes</a>

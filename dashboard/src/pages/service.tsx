@@ -13,8 +13,8 @@ import { logsHref } from '../model/log-search.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, groupBySlot } from '../model/slots.js'
 import { toMoment, revisionToMoment, timeline } from '../model/timeline.js'
-import { Charts } from '../parts/charts.js'
 import { CrashesSection } from '../parts/crashes.js'
+import { UsageSection } from '../parts/history.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
 import { Fact, Section, StackLink } from '../parts/layout.js'
@@ -78,8 +78,8 @@ function Details({ service }: { readonly service: Service }) {
           kind !== 'service' && !(hasWhy && kind === 'deployment') && services.includes(serviceName(service))
         }
       />
-      {state !== undefined && <SitesSection of={[state]} scope={id} />}
-      <Charts of={usageOfService.value.get(id)} limitName="limit" />
+      {state !== undefined && <SitesSection of={[state]} scope={id} hidesTraffic />}
+      <UsageSection scope={{ service: id }} current={usageOfService.value.get(id)} />
       <Section title="Tasks">
         <Slots name={serviceName(service)} slots={slots} />
       </Section>

@@ -5,8 +5,9 @@ import type { Service } from '../api/types.js'
 import { useUsage } from '../api/usage.js'
 import { logsHref } from '../model/log-search.js'
 import { StackMark } from '../parts/applications.js'
-import { UsageWarnings } from '../parts/charts.js'
 import { CrashesSection } from '../parts/crashes.js'
+import { UsageSection } from '../parts/history.js'
+import { UsageWarnings } from '../parts/missing.js'
 import { DataSection } from '../parts/data.js'
 import { Deployments } from '../parts/deployments.js'
 import { ActionButton, mayAct } from '../parts/dialog.js'
@@ -69,6 +70,7 @@ function Details({ name, services }: StackProps) {
         <UsageWarnings />
       </Section>
       <CrashesSection name={name} />
+      <UsageSection scope={{ stack: name }} />
       <DataSection of={names} />
     </>
   )

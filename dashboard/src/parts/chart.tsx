@@ -1,35 +1,31 @@
 import { useState } from 'preact/hooks'
-import { count } from '../model/format.js'
+import type { UsageMark } from '../api/usage.js'
+import { scaleY, traceValues } from '../model/chart.js'
+import { formatClock, formatNumber } from '../model/format.js'
+import { group } from '../model/group.js'
 
-/** The space above the highest line, as a share of its height. */
-const headroom = 1.08
+type Values = readonly (number | null)[]
 
 /** Returns the minutes that a graph spans. The span grows in steps of ten, so that a short history fills most of it. */
-const getSpanMinutes = (values: readonly number[], stepSeconds: number) =>
-  10 * Math.max(1, Math.ceil((values.length * stepSeconds) / 600))
+export const getSpanMinutes = (minutes: Values): number => 10 * Math.max(1, Math.ceil(minutes.length / 10))
 
-/** In each graph, x counts steps up to 0, which is now. y is a percent of the height. */
-const scaleY = (amount: number, top: number) => (100 * (1 - amount / (headroom * top))).toFixed(1)
-
-function Area({ values, top }: { readonly values: readonly number[]; readonly top: number }) {
-  // The first value also marks the beginning of its step.
-  const points = [...values.slice(0, 1), ...values]
-    .map((value, at) => `${at - values.length},${scaleY(value, top)}`)
-    .join(' ')
+function Area({ values, top }: { readonly values: Values; readonly top: number }) {
+  const { line, area } = traceValues(values, top)
   return (
     <>
-      <polygon points={`${-values.length},100 ${points} 0,100`} />
-      <polyline class="used" points={points} />
+      <path class="area" d={area} />
+      <path class="used" d={line} />
     </>
   )
 }
 
 /** A small graph of one value per minute, whose full height stands for `top`. */
 export function Spark({ values, top }: { readonly values: readonly number[]; readonly top: number }) {
-  const minutes = getSpanMinutes(values, 60)
+  const minutes = getSpanMinutes(values)
   const peak = Math.round((100 * Math.max(0, ...values)) / top)
+  const viewBox = `${values.length - minutes} 0 ${minutes} 100`
   return (
-    <svg class="plot" role="img" viewBox={`${-minutes} 0 ${minutes} 100`} preserveAspectRatio="none">
+    <svg class="plot" role="img" viewBox={viewBox} preserveAspectRatio="none">
       <title>
         {values.length === 0 ? 'No history yet' : `At most ${peak}% in the last ${values.length} min`}
       </title>
@@ -40,74 +36,97 @@ export function Spark({ values, top }: { readonly values: readonly number[]; rea
 
 interface ChartProps {
   readonly title: string
-  /** The newest comes last. */
-  readonly values: readonly number[]
-  readonly stepSeconds: number
+  /** The newest comes last. Null is a gap. */
+  readonly values: Values
+  /** When the first step begins, in Unix ms. */
+  readonly startMs: number
+  readonly stepMs: number
+  /** The value beside the title. */
   readonly current: number | undefined
   readonly text: (amount: number) => string
+  /** Follows the value of one step, such as `in 5 min`. */
+  readonly unit?: string
   /** Horizontal lines. `kind` is a CSS class. */
   readonly lines?: readonly { readonly kind: string; readonly name: string; readonly amount: number }[]
-  /** The ages of deployments in seconds. Each gets a vertical line. */
-  readonly deployments?: readonly number[]
+  /** Each gets a vertical line. */
+  readonly marks: readonly Pick<UsageMark, 'kind' | 'at'>[]
   readonly isBad?: boolean
+  /** Called with the middle of the step that the user has clicked. */
+  readonly onPick?: (atMs: number) => void
 }
 
-/** Shows up to an hour of values. Pointing at a moment shows its value. */
-export function Chart({
-  title,
-  values,
-  stepSeconds,
-  current,
-  text,
-  lines = [],
-  deployments = [],
-  isBad,
-}: ChartProps) {
-  const [pointedX, setPointedX] = useState(0)
-  const peak = Math.max(current ?? 0, ...values)
+function countMarks(kind: string, number: number): string {
+  const plural = kind === 'crash' ? 'crashes' : `${kind}s`
+  return `${formatNumber(number)} ${number === 1 ? kind : plural}`
+}
+
+/** Shows values over time. Pointing at a moment shows its value. */
+export function Chart(props: ChartProps) {
+  const { title, values, startMs, stepMs, current, text, unit = '', lines = [], isBad, onPick } = props
+  const [pointed, setPointed] = useState<number>()
+  const width = Math.max(1, values.length)
+  const peak = Math.max(0, ...values.map(Number), unit === '' ? (current ?? 0) : 0)
   const top = Math.max(1, peak, ...lines.map(({ amount }) => amount))
-  const minutes = getSpanMinutes(values, stepSeconds)
-  const width = (minutes * 60) / stepSeconds
-  const marks = deployments.map((age) => -age / stepSeconds).filter((x) => x >= -width)
-  const shown = pointedX < 0 ? values.at(pointedX - 1) : current
+  const placed = props.marks.map(({ kind, at }) => ({ kind, x: (Date.parse(at) - startMs) / stepMs }))
+  const marks = [
+    ...group(
+      placed.filter(({ x }) => x >= 0),
+      ({ kind }) => kind,
+    ),
+  ]
+  const shown = pointed === undefined ? current : (values[pointed] ?? undefined)
+
+  function findStep({ clientX, currentTarget }: { clientX: number; currentTarget: Element }): number {
+    const box = currentTarget.getBoundingClientRect()
+    return Math.max(0, Math.min(width - 1, Math.floor((width * (clientX - box.left)) / box.width)))
+  }
+
   return (
-    <figure class={isBad ? 'chart bad' : 'chart'}>
+    <figure class={`chart${isBad ? ' bad' : ''}${onPick ? ' link' : ''}`}>
       <figcaption>
         <span>
           {title} <strong>{shown === undefined ? '–' : text(shown)}</strong>{' '}
-          {pointedX < 0 && <span class="quiet">{Math.round((-pointedX * stepSeconds) / 60)} min ago</span>}
+          {pointed !== undefined && (
+            <span class="quiet">
+              {unit} at {formatClock(startMs + pointed * stepMs)}
+            </span>
+          )}
         </span>
         <span class="legend">
-          {peak > 0 && <span class="used">peak {text(peak)}</span>}
+          {peak > 0 && <span class="used">{`peak ${text(peak)} ${unit}`.trim()}</span>}
           {lines.map(({ kind, name, amount }) => (
             <span key={kind} class={kind}>
               {name} {text(amount)}
             </span>
           ))}
-          {marks.length > 0 && <span class="deployment">{count(marks.length, 'deployment')}</span>}
+          {marks.map(([kind, { length }]) => (
+            <span key={kind} class={kind}>
+              {countMarks(kind, length)}
+            </span>
+          ))}
         </span>
       </figcaption>
       <svg
         aria-hidden
         class="plot"
-        viewBox={`${-width} 0 ${width} 100`}
+        viewBox={`0 0 ${width} 100`}
         preserveAspectRatio="none"
-        onPointerMove={({ clientX, currentTarget }) => {
-          const box = currentTarget.getBoundingClientRect()
-          setPointedX(Math.round((width * (clientX - box.right)) / box.width))
-        }}
-        onPointerLeave={() => setPointedX(0)}
+        onPointerMove={(event) => setPointed(findStep(event))}
+        onPointerLeave={() => setPointed(undefined)}
+        onClick={(event) => onPick?.(startMs + (findStep(event) + 0.5) * stepMs)}
       >
+        {marks.map(([kind, own]) => (
+          <path key={kind} class={kind} d={own.map(({ x }) => `M${Math.min(x, width)},0V100`).join('')} />
+        ))}
         <Area values={values} top={top} />
         {lines.map(({ kind, amount }) => (
-          <path key={kind} class={kind} d={`M0,${scaleY(amount, top)}H${-width}`} />
+          <path key={kind} class={kind} d={`M0,${scaleY(amount, top)}H${width}`} />
         ))}
-        <path class="deployment" d={marks.map((x) => `M${x},0V100`).join('')} />
-        {pointedX < 0 && <path class="pointer" d={`M${pointedX},0V100`} />}
+        {pointed !== undefined && <path class="pointer" d={`M${pointed + 0.5},0V100`} />}
       </svg>
       <div class="axis" aria-hidden>
-        <span>{minutes} min ago</span>
-        <span>{minutes / 2} min</span>
+        <span>{formatClock(startMs)}</span>
+        <span>{formatClock(startMs + (width * stepMs) / 2)}</span>
         <span>now</span>
       </div>
     </figure>

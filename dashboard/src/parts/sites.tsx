@@ -1,9 +1,11 @@
 import { now } from '../api/derived.js'
 import type { ServiceState, Site, TrafficHistory } from '../api/types.js'
 import { usePolled } from '../api/use.js'
-import { formatAhead } from '../model/format.js'
-import { Chart } from './chart.js'
-import { Missing } from './charts.js'
+import { formatAhead, formatNumber } from '../model/format.js'
+import { logsHref } from '../model/log-search.js'
+import { navigate } from '../router.js'
+import { Chart, getSpanMinutes } from './chart.js'
+import { Missing } from './missing.js'
 import { First, Section } from './layout.js'
 import { State } from './mark.js'
 import { ServiceMark } from './problems.js'
@@ -13,21 +15,27 @@ interface SitesProps {
   readonly of: readonly ServiceState[]
   /** The stack or service that has them all. */
   readonly scope?: string
+  /** Leaves out the last hour, on a page whose history has the same graphs. */
+  readonly hidesTraffic?: boolean
 }
 
 /** Shows nothing if none of these services is a site. */
-export function SitesSection({ of, scope = '' }: SitesProps) {
+export function SitesSection({ of, ...rest }: SitesProps) {
   const sites = of.filter((service) => service.sites !== undefined)
   return sites.length === 0 ? null : (
     <Section title="Sites">
-      <Sites of={sites} scope={scope} />
+      <Sites of={sites} {...rest} />
     </Section>
   )
 }
 
 /** Shows a card for each service, because the proxies count all its routes together. */
-export function Sites({ of, scope = '' }: SitesProps) {
-  const traffic = usePolled(scope, () => call('GET /skep/v1/traffic', { query: { name: scope } }))
+export function Sites({ of, scope = '', hidesTraffic }: SitesProps) {
+  const traffic = usePolled(scope, async () =>
+    hidesTraffic
+      ? { sites: [], warnings: [] }
+      : await call('GET /skep/v1/traffic', { query: { name: scope } }),
+  )
   const card = (service: ServiceState) => (
     <div key={service.serviceId} class="card site">
       <div class="head">
@@ -39,7 +47,12 @@ export function Sites({ of, scope = '' }: SitesProps) {
         <a href={`/ui/services/${service.serviceId}`}>{service.serviceName}</a>
         <ServiceMark {...service} />
       </div>
-      <Traffic {...traffic.data?.sites.find(({ serviceId }) => serviceId === service.serviceId)} />
+      {!hidesTraffic && (
+        <Traffic
+          serviceId={service.serviceId}
+          {...traffic.data?.sites.find(({ serviceId }) => serviceId === service.serviceId)}
+        />
+      )}
     </div>
   )
   return (
@@ -83,13 +96,19 @@ function Certificate({ certificate, expiresAt }: Site) {
   return <small>{expiresAt && `certificate expires ${formatAhead(expiresAt, now.value)}`}</small>
 }
 
-function Traffic({ requests = [], errors = [], deployedAt = [] }: Partial<TrafficHistory['sites'][number]>) {
+/** Shows the last hour of a site. */
+function Traffic(site: Partial<TrafficHistory['sites'][number]> & { readonly serviceId: string }) {
+  const { serviceId, requests = [], errors = [], deployedAt = [] } = site
+  // A short history begins with a gap, so that its first deployment fits into the graph.
+  const minutes = getSpanMinutes(requests)
   const buildProps = (values: readonly number[]) => ({
-    values,
+    values: Array.from({ length: minutes }, (_, at) => values.at(at - minutes) ?? null),
     current: values.at(-1),
-    stepSeconds: 60,
-    deployments: deployedAt.map((time) => Math.max(0, now.value - Date.parse(time)) / 1000),
-    text: (number: number) => number.toLocaleString('en'),
+    startMs: now.value - minutes * 60_000,
+    stepMs: 60_000,
+    marks: deployedAt.map((at) => ({ kind: 'deployment' as const, at })),
+    text: formatNumber,
+    onPick: (at: number) => navigate(logsHref({ service: serviceId, at })),
   })
   return (
     <div class="charts">

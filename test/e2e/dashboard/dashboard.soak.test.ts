@@ -118,7 +118,7 @@ test(
         await follow(link)
         await shows(text)
         // The remedy for the failed deployment has commands to copy.
-        const buttons = main.getByRole('button').filter({ hasNotText: /^Copy$/ })
+        const buttons = main.getByRole('button').filter({ hasNotText: /^(Copy|Hour|Day|Week|Show more .*)$/ })
         assert.deepEqual(new Set(await buttons.allTextContents()), new Set(['Logs']))
       }
     })

@@ -92,6 +92,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       ['/nodes', 'sim-3'],
       [`/nodes/${node}`, '80 GiB free'],
       ['/changes', 'created'],
+      ['/history', 'web was created'],
       ['/networks', 'ingress'],
       ['/objects', 'Secrets'],
       ['/backups', 'The swarm makes no backups'],
@@ -130,6 +131,15 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await page.getByRole('row', { name: /web\.2.* 16 MiB/ }).waitFor()
     await open('/services', '32 MiB')
     await open('/nodes', 'of 8 GiB')
+  })
+
+  await t.test('the history lists what has happened, and a click on a graph leads to the logs', async () => {
+    await open('/history', 'web was created')
+    await page.getByRole('button', { name: 'Week' }).click()
+    await page.getByRole('link', { name: 'web', exact: true }).click()
+    await page.getByRole('button', { name: 'Week', pressed: true }).waitFor()
+    await page.locator('.chart', { hasText: 'Memory' }).locator('.plot').click()
+    await page.waitForURL(`**/ui/logs?service=${web}&at=*`)
   })
 
   await t.test('the page says why a site has no certificate, and shows its traffic', async () => {
@@ -282,7 +292,13 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     )
     await open('', 'port 5432')
     assert.doesNotMatch(await page.locator('body').innerText(), /converged/)
-    assert.deepEqual(await page.locator('nav li').allInnerTexts(), ['Overview', 'Services', 'Nodes', 'More'])
+    assert.deepEqual(await page.locator('nav li').allInnerTexts(), [
+      'Overview',
+      'History',
+      'Services',
+      'Nodes',
+      'More',
+    ])
     await page.getByRole('link', { name: 'blog', exact: true }).click()
     await stateIs('running')
     const deployment = page.locator('.deployments li', { hasText: 'Deployment 1' })
