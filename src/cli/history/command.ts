@@ -1,11 +1,13 @@
 import { Command } from 'commander'
 import { tolerating } from '../../client/daemon-client.js'
+import type { Run } from '../../routes/schema/runs.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
 import { formatHistory } from '../change-text.js'
 import { findService, getCurrentStack } from '../names/index.js'
+import { formatRunCells, runHeadings } from '../run-text.js'
 import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 import { formatAge } from '../times.js'
@@ -16,7 +18,7 @@ export const historyCommand = new Command('history')
   .description(
     `Lists the specs that a service had, or the deployments of a stack, the newest first: when, why or by whom, and what
 was changed. The values of environment variables are not shown. Without a name, lists this directory's Compose project.
-'skep rollback --to N' goes back to one of them.`,
+'skep rollback --to N' goes back to one of them. For a cron job, also lists its recent runs.`,
   )
   .argument('[SERVICE|STACK]', '', nonEmpty)
   .addOption(hostOption())
@@ -37,8 +39,16 @@ was changed. The values of environment variables are not shown. Without a name, 
     const history = await call(api, 'GET /skep/v1/services/{id}/history', {
       id: await findService(api, wanted),
     })
-    printAs(format, history, formatHistory(history))
+    const { runs = [] } = history
+    const tables = [formatHistory(history)]
+    if (runs.length > 0) tables.push(formatRuns(runs))
+    printAs(format, history, tables.join('\n\n'))
   })
+
+function formatRuns(runs: readonly Run[]): string {
+  const rows = runs.map((run) => [String(run.iteration ?? '-'), ...formatRunCells(run)])
+  return formatTable([['RUN', ...runHeadings], ...rows]).join('\n')
+}
 
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {

@@ -42,6 +42,7 @@ import {
   type BackupState,
   type BackupTargetSchema,
 } from '../../routes/schema/backups.js'
+import { describeRun } from '../../routes/services/runs.js'
 import type { View } from '../../store/schema.js'
 import { createDataInspector } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
@@ -282,7 +283,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     plan: BackupPlan | undefined,
   ): BackupState => {
     const job = view.backups.get(name)
-    const { run, last, isRequested } = job ?? {}
+    const { run, last, isRequested, recentRuns = [] } = job ?? {}
     const restoreId = lastRestores.get(name)
     const service = findReplicaService(view, name)
     const leftOut = [
@@ -313,6 +314,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       ...(last && plan?.kind !== 'check' && { sizeBytes: last.bytes }),
       ...(last?.stoppedMs !== undefined && { stoppedMs: last.stoppedMs }),
       ...(restoreId !== undefined && { lastRestore: describeMove(view, restoreId) }),
+      runs: recentRuns.map(describeRun),
     }
   }
   return [

@@ -133,10 +133,13 @@ export const restrictedView = memoize((user: User, view: View): View => {
     }),
     backups: table(view.backups, (job) => {
       if (!isNamed(job.id)) return undefined
-      const { failure, unfitNodes, failoverObstacle } = job
+      const { failure, recentRuns, unfitNodes, failoverObstacle } = job
       return {
         ...job,
         ...(failure && { failure: { ...failure, error: hidden } }),
+        ...(recentRuns && {
+          recentRuns: recentRuns.map((run) => (run.error === undefined ? run : { ...run, error: hidden })),
+        }),
         // The reason why a node is unfit may mention another stack's task.
         ...(unfitNodes && {
           unfitNodes: Object.fromEntries(Object.keys(unfitNodes).map((id) => [id, hidden])),

@@ -8,7 +8,7 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
   tx.update('services', id, {
     isStopped: true,
     outage: undefined,
-    cron: cron && withEndedRun(cron, { result: 'failed', error: 'the job was stopped' }, tx.nowMs),
+    cron: cron && withEndedRun(tx, cron, { result: 'failed', error: 'the job was stopped' }),
   })
 }
 

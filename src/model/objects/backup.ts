@@ -1,3 +1,4 @@
+import type { RecentRun } from '../services/cron.js'
 import type { TransferProgress } from './local-image.js'
 import type { Meta } from './meta.js'
 
@@ -51,6 +52,8 @@ export interface BackupJob extends Meta {
   }
   /** Only for the swarm's job: a hash of the users, grants and access rules for which a run was last requested. */
   readonly accessHash?: string
+  /** The newest first. An attempt that was aborted is left out, because it starts again. */
+  readonly recentRuns?: readonly RecentRun[]
   /** The number of successful runs. */
   readonly successes?: number
   /**

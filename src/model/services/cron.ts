@@ -34,6 +34,8 @@ export interface CronStatus {
   readonly lastSuccessMs?: number
   /** The latest scheduled run that did not start. Cleared when a later run succeeds. */
   readonly skipped?: SkippedRun
+  /** The runs that have ended or were skipped, the newest first. */
+  readonly recentRuns?: readonly RecentRun[]
 }
 
 export interface SkippedRun {
@@ -64,6 +66,20 @@ export interface RunOutcome {
 
 export interface EndedRun extends RunOutcome, Pick<CronRun, 'iteration' | 'startedAtMs'> {
   readonly endedAtMs: number
+}
+
+/** A run of a cron job or of a backup that has ended, or that was skipped. Times are in Unix ms. */
+export interface RecentRun {
+  readonly result: (typeof runResults)[number] | 'skipped'
+  /** For a skipped run, the time at which it was due. */
+  readonly startedAtMs: number
+  /** Absent for a skipped run. */
+  readonly endedAtMs?: number
+  /** For a cron job, the `jobIteration` of the run's tasks. */
+  readonly iteration?: number
+  readonly exitCode?: number
+  /** Why the run did not succeed. */
+  readonly error?: string
 }
 
 /**

@@ -5,6 +5,7 @@ import { VolumeMoveSchema } from './local-volumes.js'
 import { operation } from './operation.js'
 import { BackupManifestSchema, restoreAddresses } from './recovery.js'
 import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
+import { RunSchema } from './runs.js'
 
 const image = text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.')
 const target = {
@@ -77,6 +78,7 @@ const BackupStateSchema = responseStruct(
     sizeBytes: optional(int64('Size of the files at the last success.')),
     stoppedMs: optional(int64('How long the last success kept the replica down.')),
     lastRestore: optional(VolumeMoveSchema),
+    runs: optional(list(RunSchema, 'The last ten runs that have ended, the newest first.')),
   },
   'The state of one backup, or data without one.',
 )

@@ -50,7 +50,7 @@ export const cronOperations = {
     stability: 'experimental',
     summary: 'Run a cron job now',
     description:
-      'Starts a run of a job with the label `skep.cron`. `GET /skep/v1/status` shows its result. During another run, the ' +
+      'Starts a run of a job with the label `skep.cron`. `ServiceHistory` shows its result. During another run, the ' +
       'call fails with 409, unless it has `replace`, or the job has the label `skep.cron.overlap=replace`.',
     query: { replace: flag('Stops a run that is in progress, whatever the labels say.') },
     responses: { 200: { description: 'The run has started.', schema: ServiceRunResultSchema } },

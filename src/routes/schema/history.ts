@@ -6,6 +6,7 @@ import { nullable, objectResponse, oneOf, openEnum, optional, responseStruct, ti
 import { deploymentId, deploymentNumber } from './deployments.js'
 import { serviceId } from './objects.js'
 import { operation } from './operation.js'
+import { RunSchema } from './runs.js'
 
 const ServiceEffectSchema = responseStruct(
   'ServiceEffect',
@@ -95,6 +96,9 @@ export const ServiceHistorySchema = responseStruct(
     serviceId,
     serviceName: text('Name of the service.'),
     revisions: list(RevisionSchema, 'The current spec and up to ten before it, the newest first.'),
+    runs: optional(
+      list(RunSchema, 'Only for a cron job: the run in progress, and the last ten others, the newest first.'),
+    ),
   },
   'The specs that a service has had.',
 )
@@ -154,7 +158,8 @@ export const historyOperations = {
     id: 'ServiceHistory',
     stability: 'experimental',
     summary: 'List the revisions of a service',
-    description: 'Shows when and why the spec of a service changed, and what changed.',
+    description:
+      'Shows when and why the spec of a service changed, and what changed. For a cron job, also lists its recent runs.',
     responses: { 200: { description: 'The revisions.', schema: ServiceHistorySchema } },
   }),
   rollback: operation({

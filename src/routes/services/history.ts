@@ -8,6 +8,7 @@ import type { View } from '../../store/store.js'
 import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import type { SpecChange } from '../schema/types.js'
+import { listCronRuns } from './cron.js'
 import { listNamedChanges } from './named-changes.js'
 import { serve } from '../serve.js'
 import { writeOnce } from '../repeats.js'
@@ -30,6 +31,7 @@ export function registerHistoryRoutes(app: FastifyInstance): void {
       serviceId: service.id,
       serviceName: service.spec.Name,
       revisions,
+      ...(service.cron && { runs: listCronRuns(service.cron) }),
     })
   })
 

@@ -182,6 +182,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     "docker node ls --format '{{if not .Self}}",
     'export $(cat aws.ini)',
   ],
+  'unit/features/backups/routes': ['skep backup history'],
   'e2e/backups/targets': ['restic forget --host', 'restic repair snapshots'],
   'sim/cluster/notifications': ['skep label skep.notify.heartbeat'],
   'e2e/backups/backups': ['restic list snapshots'],

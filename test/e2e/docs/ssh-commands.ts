@@ -25,6 +25,7 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep keys ls', /KEY/],
   ['skep volume ls', /hello_data/],
   ['skep backup ls', /hello_data/],
+  ['skep backup history', /RESULT/],
   ['skep prune --node host-3', /host-3/],
   ['skep rebalance --dry-run', /move/],
   [`${inProject} skep pull --policy missing db`, /^/],

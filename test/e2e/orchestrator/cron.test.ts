@@ -44,6 +44,11 @@ test(
       /^Running the cron job shop_fails as it is deployed, with the image busybox:latest\nrun 1 of shop_fails did not succeed: shop_fails\S* exited with code 3 on \S+\n$/,
     )
 
+    assert.match(
+      (await run('history shop_fails')).stdout,
+      /^RUN +STARTED +TOOK +RESULT\n1 +\S+Z +\d+s +failed: shop_fails\S* exited with code 3/m,
+    )
+
     const deployed = await run(`deploy -c ${file} shop`)
     assert.equal(deployed.code, 4, deployed.stderr)
     assert.match(deployed.stderr, /^! service shop_fails is failing: run 1 did not succeed/m)

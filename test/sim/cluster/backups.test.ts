@@ -251,6 +251,7 @@ history('a backup fails if its replica does not return, and keeps the snapshot',
     count: 1,
     error: 'the data is saved, but shop_db.1 did not start again',
   })
+  assert.equal(shop.job.recentRuns?.[0]?.result, 'failed')
   assert.equal(shop.bucket.published(repository).length, length + 1)
 })
 
@@ -310,6 +311,9 @@ history('empty data never follows a backup with files, also after the target was
   await shop.request()
   await shop.settle()
   assert.match(shop.problems(), /its data is empty/)
+  const [failed, saved] = shop.job?.recentRuns ?? []
+  assert.deepEqual([failed?.result, saved?.result], ['failed', 'succeeded'])
+  assert.match(failed?.error ?? '', /its data is empty/)
   assert.equal(shop.bucket.published(repository).length, 3)
 })
 

@@ -3,11 +3,13 @@
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { swarmJobId } from '../../../model/backups/backups.js'
+import { parseServiceName } from '../../../model/volumes/local-volumes.js'
 import { formatBytes } from '../../../model/text/units.js'
 import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../routes/call.js'
 import { formatAge } from '../../../cli/times.js'
 import { formatOption, hostOption, printAs } from '../../../cli/flags.js'
+import { formatRunCells, runHeadings } from '../../../cli/run-text.js'
 import { formatTable } from '../../../cli/table.js'
 import { readWithRetries } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
@@ -127,6 +129,30 @@ backupCommand
   )
   .argument('[SERVICE|STACK]')
   .action((wanted = '') => run(wanted, { check: false }))
+
+backupCommand
+  .command('history')
+  .summary('List the recent runs of backups')
+  .description(
+    'Lists the last ten runs of each backup of a service or stack, or of all, with the reason of each failure.',
+  )
+  .argument('[SERVICE|STACK]')
+  .action(async (wanted = '') => {
+    const client = connect()
+    let { backups } = await call(client, 'GET /skep/v1/backups')
+    if (backups.some(({ runs }) => runs === undefined))
+      throw new Error("this manager keeps no history of backups: upgrade it with 'skep host upgrade'")
+    if (wanted !== '') {
+      const query = { name: await findScope(client, wanted) }
+      const { services } = await call(client, 'GET /skep/v1/status', { query })
+      backups = backups.filter(({ name }) =>
+        services.some((one) => one.serviceName === parseServiceName(name)),
+      )
+    }
+    const all = backups.flatMap(({ name, runs = [] }) => runs.map((run) => ({ name, ...run })))
+    const rows = all.map((run) => [run.name, ...formatRunCells(run)])
+    print(all, formatTable([['WHAT', ...runHeadings], ...rows]))
+  })
 
 backupCommand
   .command('check')

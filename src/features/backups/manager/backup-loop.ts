@@ -4,6 +4,7 @@ import { backoffMs } from '../../../env/backoff.js'
 import { memoize } from '../../../env/memoize.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
+import { addRecentRun } from '../../../manager/policy/recent-runs.js'
 import { FairQueue, awaitWithinTimeLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups/backups.js'
 import { getCluster, requireCluster } from '../../../model/cluster/cluster-of.js'
@@ -106,6 +107,7 @@ export function createBackupLoop(
           signal.throwIfAborted()
           change(tx)
         })
+      const startedAtMs = env.nowMs()
       const run = { step: 'preparing', doneBytes: 0, totalBytes: 0 } as const
       await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
       if (plan.kind === 'swarm') savedSummary = summarizeState(store.view)
@@ -119,6 +121,7 @@ export function createBackupLoop(
         // A retry could stop the service again and again, so the job then waits for its schedule.
         await write((tx) => {
           endRun(tx, id, { failure: buildFailure(tx, id, errorText(error), !attempt.hasStopped) })
+          recordRun(tx, id, startedAtMs, errorText(error))
           // Request a repository check. Otherwise the next successful backup would hide that earlier ones are damaged.
           const check = checkPlan(plan.repository)
           if (hasLostPacks(error) && tx.backups.get(check.id)?.failure === undefined) requestBackup(tx, check)
@@ -129,6 +132,7 @@ export function createBackupLoop(
       env.log.info({ job: id, ...result }, 'backup finished')
       await write((tx) => {
         recordSuccess(tx, plan, result)
+        recordRun(tx, id, startedAtMs, result.error)
         if (plan.kind === 'data' && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
       })
     }
@@ -292,6 +296,14 @@ function hasLostPacks(error: unknown): boolean {
 function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {
   releaseLocks(tx, id)
   tx.update('backups', id, { run: undefined, ...patch })
+}
+
+/** Adds an attempt that ends now to the job's history. It has succeeded unless it has an `error`. */
+function recordRun(tx: Tx, id: string, startedAtMs: number, error: string | undefined): void {
+  const outcome =
+    error === undefined ? { result: 'succeeded' as const } : { result: 'failed' as const, error }
+  const run = { startedAtMs, endedAtMs: tx.nowMs, ...outcome }
+  tx.update('backups', id, addRecentRun(tx, tx.backups.get(id) ?? {}, run))
 }
 
 function buildFailure(tx: Tx, id: string, error: string, retries: boolean): BackupJob['failure'] {

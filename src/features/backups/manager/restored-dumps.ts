@@ -2,6 +2,7 @@
 // each backup. After a restore, that command would overwrite the restored dump, and Skep cannot see whether the user
 // has loaded the dump yet. So scheduled backups pause until the user requests one.
 import { hasRestoredDump } from '../../../manager/data/leases.js'
+import { addRecentRun } from '../../../manager/policy/recent-runs.js'
 import type { VolumeMove } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { BackupPlan } from './plans.js'
@@ -18,11 +19,13 @@ export function keepsDump(view: View, plan: BackupPlan): boolean {
 
 /** Marks a job's due run as failed, without a retry, so that `skep status` reports the skipped backup. */
 export function skipForDump(tx: Tx, id: string): void {
-  const { failure, dueSinceMs = tx.clusterMs } = tx.backups.get(id) ?? {}
+  const job = tx.backups.get(id)
+  const { failure, dueSinceMs = tx.clusterMs } = job ?? {}
   const error = 'skep.backup.before could overwrite a restored dump: load that first'
   tx.update('backups', id, {
     isRequested: undefined,
     dueSinceMs,
     failure: { error, count: failure?.count ?? 1 },
+    ...addRecentRun(tx, job ?? {}, { result: 'skipped', startedAtMs: tx.nowMs, error }),
   })
 }

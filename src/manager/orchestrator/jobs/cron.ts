@@ -10,6 +10,7 @@ import { endedByItself, hasCompleted, findNewestTask } from '../../../model/task
 import { formatTime } from '../../../model/text/time.js'
 import { parseSchedule, type CronSchedule } from '../../../model/services/schedule.js'
 import { startRun, withEndedRun } from '../../policy/cron-runs.js'
+import { addRecentRun } from '../../policy/recent-runs.js'
 import type { Tx } from '../../../store/transaction.js'
 import { groupByNode, groupBySlot } from '../slot.js'
 import { describeEndedTask } from '../status/slot-state.js'
@@ -58,7 +59,7 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
   const timeoutAtMs = startedAtMs + rules.timeoutMs
   if (clusterMs >= timeoutAtMs) {
     const error = `it did not finish within ${formatDuration(rules.timeoutMs * nanosPerMs)}`
-    tx.update('services', id, { cron: withEndedRun(cron, { result: 'timed-out', error }, nowMs) })
+    tx.update('services', id, { cron: withEndedRun(tx, cron, { result: 'timed-out', error }) })
     return clusterMs
   }
 
@@ -70,12 +71,13 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
 
   const next = { ...cron, handled: due.handled }
   if (due.isMissed || (cron.run !== undefined && rules.overlap === 'skip')) {
-    const reason = due.isMissed ? 'its catch-up window has passed' : 'the previous run is still in progress'
+    const reason = due.isMissed ? 'its catch-up window had passed' : 'the previous run was still in progress'
     log.warn({ service: spec.Name, scheduled: formatTime(due.scheduledMs) }, `skipping a cron run: ${reason}`)
     const cause = due.isMissed ? 'late' : 'overlap'
     const afterIteration = service.jobStatus?.iteration ?? 0
+    const history = addRecentRun(tx, cron, { result: 'skipped', startedAtMs: due.scheduledMs, error: reason })
     tx.update('services', id, {
-      cron: { ...next, skipped: { scheduledMs: due.scheduledMs, cause, afterIteration } },
+      cron: { ...next, ...history, skipped: { scheduledMs: due.scheduledMs, cause, afterIteration } },
     })
   } else startRun(tx, service, next)
   return clusterMs
@@ -86,7 +88,7 @@ export function finishRun(tx: Tx, view: JobView): void {
   const { id, cron } = view.service
   // Do not finish a global job's run while a node may still reconnect. Wait until it does, or is marked as down.
   if (cron?.run === undefined || view.nodes.some(mayReturn)) return
-  tx.update('services', id, { cron: withEndedRun(cron, getRunOutcome(view, cron.run.iteration), tx.nowMs) })
+  tx.update('services', id, { cron: withEndedRun(tx, cron, getRunOutcome(view, cron.run.iteration)) })
 }
 
 function mayReturn({ status: { state }, description }: Node): boolean {

@@ -23,7 +23,14 @@ export const backupExamples: Examples = {
       target: target.url,
       image,
       savedNames: ['db_data'],
-      backups: [{ ...ofDatabase, ...idle, sizeBytes: 2_147_483_648 }],
+      backups: [
+        {
+          ...ofDatabase,
+          ...idle,
+          sizeBytes: 2_147_483_648,
+          runs: [{ result: 'succeeded', startedAt: at('09:30:02'), endedAt: at('09:30:12') }],
+        },
+      ],
     },
   },
   BackupSnapshotList: {

@@ -257,11 +257,13 @@ test('a restored directory takes along the subdirectories that other services mo
 })
 
 test("a deployer sees only its stack's backups, and nothing of the target", async () => {
-  const { view, create, place } = await setUp()
+  const { store, view, create, place } = await setUp()
   for (const stack of ['shop', 'wiki']) {
     await create(`${stack}_db`, [`${stack}_data`])
     await place(`${stack}_db.1`, 'a', [`${stack}_data`])
   }
+  const recentRuns = [{ result: 'failed', startedAtMs: 0, error: 'secret-bucket is full' }] as const
+  await store.update((tx) => tx.update('backups', 'shop_db.1', { recentRuns }))
   const meta = { id: 'ci', version: 1, createdAtMs: 0, updatedAtMs: 0 }
   const seen = restrictedView(
     { ...meta, role: 'deploy', stacks: ['shop'], expiresAtMs: 0, fingerprint: '' },

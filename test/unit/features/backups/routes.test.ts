@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
+import { addTargetChoice } from '../../../../src/cli/target.js'
+import { DaemonClient } from '../../../../src/client/daemon-client.js'
+import { backupCommand } from '../../../../src/features/backups/cli/command.js'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
 import { registerBackupRoutes } from '../../../../src/features/backups/routes.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
@@ -8,7 +11,8 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aCluster, aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { testApp } from '../../routes/fake-backend.js'
 
-test('the list does not call the last dump of a stopped service ok', async (t) => {
+/** Creates a service that dumps its database for each backup. */
+async function setUp(t: TestContext) {
   const { app, store, control } = testApp(undefined, {
     parts: [backupsOnManager],
     routes: [registerBackupRoutes],
@@ -40,10 +44,41 @@ test('the list does not call the last dump of a stopped service ok', async (t) =
     spec,
     serviceAnnotations: { name: 'db', labels: Labels },
   })
+  return { app, store, task }
+}
+
+test('the list does not call the last dump of a stopped service ok', async (t) => {
+  const { app, store, task } = await setUp(t)
   const problem = async () => (await app.inject('/skep/v1/backups')).json<BackupList>().backups[0]?.problem
 
   await store.update((tx) => tx.create('tasks', newObject(task)))
   assert.equal(await problem(), '')
   await store.update((tx) => tx.update('tasks', task.id, { desiredState: TaskState.Shutdown }))
   assert.equal(await problem(), 'db.1 does not run, so no dump has its latest writes')
+})
+
+test('skep backup history lists the runs of all backups, or those of one service', async (t) => {
+  const { app, store } = await setUp(t)
+  const saved = { result: 'succeeded', startedAtMs: 0, endedAtMs: 61_000 } as const
+  const failed = { result: 'failed', startedAtMs: 3600_000, endedAtMs: 3602_000, error: 'no room' } as const
+  await store.update((tx) => {
+    const job = { repository: 'services/db', volumes: [], scheduledAfterMs: 0 }
+    tx.create('backups', { ...job, id: 'db.1', recentRuns: [failed, saved] })
+    tx.create('backups', { ...job, id: '(swarm)', recentRuns: [saved] })
+  })
+  t.mock.method(DaemonClient.prototype, 'json', async (_: string, path: string) =>
+    (await app.inject(path)).json(),
+  )
+  const log = t.mock.method(console, 'log', () => undefined)
+  addTargetChoice(backupCommand)
+  async function history(...names: readonly string[]) {
+    await backupCommand.parseAsync(['history', '-H', 'unix:///unused.sock', ...names], { from: 'user' })
+    return String(log.mock.calls.at(-1)?.arguments[0]).replaceAll(/ +/g, ' ').split('\n').slice(1)
+  }
+  const ofDatabase = [
+    'db.1 1970-01-01T01:00:00Z 2s failed: no room',
+    'db.1 1970-01-01T00:00:00Z 1m1s succeeded',
+  ]
+  assert.deepEqual(await history(), [...ofDatabase, '(swarm) 1970-01-01T00:00:00Z 1m1s succeeded'])
+  assert.deepEqual(await history('db'), ofDatabase)
 })

@@ -5,6 +5,7 @@ import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js
 import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import { createSchedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { nextRunMs } from '../../../../src/model/services/cron.js'
+import { listCronRuns } from '../../../../src/routes/services/cron.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { addCronJob } from '../../../sim/orchestrator/cron-job.js'
@@ -79,6 +80,25 @@ test('a run is skipped while the previous one is in progress', async () => {
   assert.deepEqual(runs(), [1, 'succeeded'])
   await untilMinute(31)
   assert.deepEqual(runs(), [2, 'succeeded'])
+})
+
+test('the history has the last ten runs, with those that were skipped', async () => {
+  const { job, untilMinute } = await scheduled(succeeds(15 * minuteMs))
+  const history = () =>
+    listCronRuns(job().cron ?? assert.fail()).map((run) => `${run.startedAt.slice(11, 16)} ${run.result}`)
+  await untilMinute(31)
+  assert.deepEqual(history(), ['00:30 running', '00:20 skipped', '00:10 succeeded'])
+  await untilMinute(126)
+  assert.deepEqual([history().length, history()[0], history()[9]], [10, '02:00 skipped', '00:30 succeeded'])
+})
+
+test('cluster version 1 stores no history, and lists the last run', async () => {
+  const { h, job, untilMinute } = await scheduled(succeeds())
+  // This cluster object has no version, which means 1.
+  await h.cluster()
+  await untilMinute(21)
+  const cron = job().cron ?? assert.fail()
+  assert.deepEqual([cron.recentRuns, listCronRuns(cron).map(({ iteration }) => iteration)], [undefined, [2]])
 })
 
 test('a run that replaces another one waits until that has stopped', async () => {
