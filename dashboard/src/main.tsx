@@ -1,7 +1,7 @@
 import { effect } from '@preact/signals'
 import { render, type ComponentType } from 'preact'
 import { argv } from '../../src/model/text/shell.js'
-import { problemCount } from './api/derived.js'
+import { isStale, problemCount } from './api/derived.js'
 import { call } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'
 import { useLoaded } from './api/use.js'
@@ -85,7 +85,7 @@ function App() {
           </small>
         )}
       </nav>
-      <div class="body">
+      <div class={isStale.value ? 'body stale' : 'body'}>
         {value.state === 'lost' && (
           <p class="lost" role="alert">
             The connection is lost. Reconnecting. This page shows the swarm as of{' '}
@@ -137,13 +137,19 @@ function Denied({ reason }: { readonly reason: string }) {
   )
 }
 
+function describeTrouble(): string | undefined {
+  if (swarm.value?.hasLeader === false) return 'No leader'
+  if (!['live', 'connecting'].includes(connection.value.state)) return 'No connection'
+  return problemCount.value === 0 ? undefined : count(problemCount.value, 'problem')
+}
+
 /** Shows the swarm's state in the tab's title and icon, so that it is visible in a background tab. */
 function followTitle(): void {
   const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')
   effect(() => {
-    const problems = problemCount.value
-    document.title = problems === 0 ? 'Skep' : `${count(problems, 'problem')} · Skep`
-    if (icon !== null) icon.href = problems === 0 ? calmIcon : attentionIcon
+    const trouble = describeTrouble()
+    document.title = trouble === undefined ? 'Skep' : `${trouble} · Skep`
+    if (icon !== null) icon.href = trouble === undefined ? calmIcon : attentionIcon
   })
 }
 

@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { refreshStatus } from '../api/live.js'
-import type { Service } from '../api/types.js'
+import type { Service, ServiceState } from '../api/types.js'
 import type { Action } from '../parts/dialog.js'
 import { operate } from './lifecycle.js'
 
@@ -127,6 +127,27 @@ export function rollBack(service: Service, from: number | undefined, revision: n
       refreshStatus()
     },
     done: `${name} goes back to revision ${revision}.`,
+  }
+}
+
+/** Starts a run of a cron job. It stops a run in progress only if the dialog has warned of that. */
+export function runNow({ serviceId: id, serviceName: name, cron }: ServiceState): Action {
+  const current = cron?.run
+  const replace = current !== undefined
+  return {
+    title: `Run ${name} now`,
+    verb: replace ? 'Stop it and run again' : 'Run',
+    isDangerous: replace,
+    preview: () => ({
+      notes: ['Runs the job once, as it is deployed. Its schedule stays as it is.'],
+      warnings: current ? [`Run ${current.iteration} is still in progress, and will be stopped.`] : [],
+    }),
+    command: () => argv('skep run', { '--replace': replace }, name),
+    run: async () => {
+      await call('POST /skep/v1/services/{id}/run', { id, query: { replace } })
+      refreshStatus(0)
+    },
+    done: `${name} is starting.`,
   }
 }
 

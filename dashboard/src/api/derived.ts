@@ -4,8 +4,8 @@ import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { group } from '../model/group.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, isActive, isInCrashLoop, groupBySlot } from '../model/slots.js'
-import { swarm, tables } from './live.js'
-import type { Node, Service, ServiceState } from './types.js'
+import { connection, swarm, tables } from './live.js'
+import type { Node, Service, ServiceState, Task } from './types.js'
 
 /** Values derived from the tables. Each is computed once, and again only when a table changes. */
 
@@ -50,6 +50,13 @@ export const problemCount = computed(() => {
   return count
 })
 
+/** True while the page can show only the last known state, because it lacks the daemon or the swarm lacks a leader. */
+export const isStale = computed(() => connection.value.state === 'lost' || swarm.value?.hasLeader === false)
+
+/** Whether a task last reported that it runs, but its node has gone down since. */
+export const isUnreachable = ({ Status, NodeID = '' }: Task): boolean =>
+  Status.State === 'running' && tables.node.value.get(NodeID)?.Status.State === 'down'
+
 /** The IDs of the nodes that take no new tasks, because a disk is almost full. */
 export const underDiskPressure = computed(() => {
   const { problems = [], acknowledged = [] } = swarm.value ?? {}
@@ -75,8 +82,8 @@ export const slotsOfService = (id: string) =>
 /** The IDs of the tasks that run at the moment, but whose replica keeps crashing. */
 export const crashLooping = computed(() => {
   const taskIds = new Set<string>()
-  for (const { serviceId, state } of swarm.value?.services ?? []) {
-    if (isSettled(state)) continue
+  for (const { serviceId, state, cron } of swarm.value?.services ?? []) {
+    if (isSettled(state) || cron !== undefined) continue
     for (const slot of slotsOfService(serviceId)) {
       if (isInCrashLoop(slot, state)) taskIds.add(slot.current.ID)
     }

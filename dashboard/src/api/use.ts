@@ -1,14 +1,24 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
+import { isStale } from './derived.js'
 
 export interface Loaded<T> {
   readonly data?: T
   readonly error?: string
 }
 
-/** Reloads data whenever `key` changes. The previous data stays until the new data has arrived. */
+/**
+ * Reloads data whenever `key` changes. The previous data stays until the new data has arrived. After an error, it also
+ * reloads when the daemon and a leader are back.
+ */
 export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({})
+  const [retries, setRetries] = useState(0)
+  const isLive = !isStale.value
+  useEffect(() => {
+    if (isLive && loaded.error !== undefined) setRetries(retries + 1)
+    // oxlint-disable-next-line react-hooks/exhaustive-deps -- An error alone must not cause a retry.
+  }, [isLive])
   useEffect(() => {
     let isCurrent = true
     load().then(
@@ -19,7 +29,7 @@ export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
       isCurrent = false
     }
     // oxlint-disable-next-line react-hooks/exhaustive-deps -- `key` says when `load` does something else.
-  }, [key])
+  }, [key, retries])
   return loaded
 }
 

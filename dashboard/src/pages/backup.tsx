@@ -11,9 +11,10 @@ import { BackUpButton, BackupMark, LastSuccess, Schedule, useBackups } from '../
 import { ActionButton, mayAdminister } from '../parts/dialog.js'
 import { Ago, Await, Fact, Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
+import { Runs } from '../parts/runs.js'
 import { Table, type Column } from '../parts/table.js'
 
-/** The data of one replica, and its snapshots. */
+/** The data of one replica with its snapshots, or one of the swarm's own jobs. */
 export function BackupPage({ id }: { readonly id: string }) {
   return (
     <Await loaded={useBackups()}>
@@ -26,24 +27,25 @@ export function BackupPage({ id }: { readonly id: string }) {
 }
 
 function Details({ backup }: { readonly backup: BackupState }) {
-  const { name, hostname, problem, lastRestore } = backup
+  const { name, hostname, problem, lastRestore, schedule, runs = [] } = backup
+  const hasData = backup.volumes.length > 0
   const service = serviceNamed.value.get(getServiceName(backup))
   return (
     <>
       <header>
-        <h1>Backups of {name}</h1>
+        <h1>{hasData ? `Backups of ${name}` : name}</h1>
         <BackupMark {...backup} />
-        <div class="buttons">
-          <BackUpButton backup={backup} look="primary" />
-        </div>
+        <div class="buttons">{hasData && <BackUpButton backup={backup} look="primary" />}</div>
       </header>
       <dl class="facts">
         <Fact name="Service">
           {service && <a href={`/ui/services/${service.ID}`}>{getServiceName(backup)}</a>}
         </Fact>
-        <Fact name="Data">
-          {formatVolumes(backup)} {!isOneHost.value && <small>on {hostname}</small>}
-        </Fact>
+        {hasData && (
+          <Fact name="Data">
+            {formatVolumes(backup)} {!isOneHost.value && <small>on {hostname}</small>}
+          </Fact>
+        )}
         <Fact name="Schedule">
           <Schedule {...backup} />
         </Fact>
@@ -57,13 +59,20 @@ function Details({ backup }: { readonly backup: BackupState }) {
           <Progress {...lastRestore} />
         </Section>
       )}
-      <Section title="Snapshots">
-        {isAdministrator ? (
-          <Snapshots backup={backup} />
-        ) : (
-          <p class="quiet">Only administrators can list and restore them.</p>
-        )}
-      </Section>
+      {schedule !== '' && (
+        <Section title="Recent runs">
+          <Runs runs={runs} />
+        </Section>
+      )}
+      {hasData && (
+        <Section title="Snapshots">
+          {isAdministrator ? (
+            <Snapshots backup={backup} />
+          ) : (
+            <p class="quiet">Only administrators can list and restore them.</p>
+          )}
+        </Section>
+      )}
     </>
   )
 }

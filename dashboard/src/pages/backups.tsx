@@ -4,14 +4,17 @@ import { isAdministrator } from '../api/user.js'
 import { backupStatus, buildDataRows } from '../model/backups.js'
 import { count } from '../model/format.js'
 import { addTargetFlags } from '../parts/copy.js'
-import { DataTable, jobColumns, useBackups } from '../parts/data.js'
+import { DataTable, getPageUrl, jobColumns, useBackups } from '../parts/data.js'
 import { ActionButton, mayAdminister } from '../parts/dialog.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Await, Section } from '../parts/layout.js'
 import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
 
-const columns: readonly Column<BackupState>[] = [{ title: 'Job', cell: ({ name }) => name }, ...jobColumns]
+const columns: readonly Column<BackupState>[] = [
+  { title: 'Job', cell: (job) => <a href={getPageUrl(job)}>{job.name}</a> },
+  ...jobColumns,
+]
 
 export function BackupsPage() {
   const loaded = useBackups()

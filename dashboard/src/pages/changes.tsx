@@ -4,7 +4,8 @@ import { fetchEventsSince } from '../api/events.js'
 import { useLoaded } from '../api/use.js'
 import { toMoment, timeline } from '../model/timeline.js'
 import { Failures } from '../parts/failures.js'
-import { Filter, matchesFilter } from '../parts/filter.js'
+import { emptyText, Filter, matchesFilter } from '../parts/filter.js'
+import { Await } from '../parts/layout.js'
 import { Timeline } from '../parts/timeline.js'
 
 const weekMs = 7 * 86_400_000
@@ -14,10 +15,10 @@ const shown = 300
 export function ChangesPage() {
   const [withFailures, setWithFailures] = useState(true)
   const types = ['service', 'node', 'network', 'secret', 'config', ...(withFailures ? ['task'] : [])]
-  const { data, error } = useLoaded(`${lastChange.value} ${withFailures ? lastFailure.value : ''}`, () =>
+  const loaded = useLoaded(`${lastChange.value} ${withFailures ? lastFailure.value : ''}`, () =>
     fetchEventsSince(Date.now() - weekMs, { type: types }),
   )
-  const all = (data ?? []).flatMap((event) => toMoment(event) ?? [])
+  const all = (loaded.data ?? []).flatMap((event) => toMoment(event) ?? [])
   const moments = timeline(all).filter(({ text, detail }) => matchesFilter(text, detail))
   return (
     <>
@@ -36,9 +37,15 @@ export function ChangesPage() {
           <a href="/ui/audit">Who changed what</a>
         </div>
       </header>
-      {error !== undefined && <p class="error">{error}</p>}
       <Failures moments={all} />
-      {data !== undefined && <Timeline moments={moments.slice(0, shown)} />}
+      <Await loaded={loaded}>
+        {() => (
+          <Timeline
+            moments={moments.slice(0, shown)}
+            empty={emptyText('No change was recorded in the last week.')}
+          />
+        )}
+      </Await>
       {moments.length > shown && <p class="quiet">The newest {shown}. Filter to find older ones.</p>}
     </>
   )

@@ -4,7 +4,7 @@ import { tables } from '../api/live.js'
 import type { Network, Task } from '../api/types.js'
 import { isActive, slotName } from '../model/slots.js'
 import { ask, mayChange } from '../parts/dialog.js'
-import { Filter, matchesFilter } from '../parts/filter.js'
+import { emptyText, Filter, matchesFilter } from '../parts/filter.js'
 import { Fact } from '../parts/layout.js'
 import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
@@ -136,7 +136,7 @@ export function NetworkPage({ id }: { readonly id: string }) {
         columns={endpointColumns}
         rows={found}
         keyOf={({ key }) => key}
-        empty="Nothing is attached."
+        empty={emptyText('Nothing is attached.')}
       />
     </>
   )

@@ -1,4 +1,4 @@
-import { hostname, nodeAddress, nodes, underDiskPressure, countNodeTasks } from '../api/derived.js'
+import { hostname, isStale, nodeAddress, nodes, underDiskPressure, countNodeTasks } from '../api/derived.js'
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import type { Mark } from '../model/marks.js'
@@ -10,6 +10,8 @@ import { Table, type Column } from '../parts/table.js'
 
 /** Returns the icon and text that show whether a node accepts tasks, and if not, why. */
 export function nodeState({ ID, Status, Spec }: Node): { readonly mark: Mark; readonly text: string } {
+  // Only a leader notices that a node has died.
+  if (isStale.value && Status.State === 'ready') return { mark: 'off', text: 'unknown' }
   if (Status.State === 'disconnected') return { mark: 'wait', text: Status.State }
   if (Status.State !== 'ready') return { mark: 'fail', text: Status.State }
   if (underDiskPressure.value.has(ID)) return { mark: 'fail', text: 'low on disk space' }
@@ -20,7 +22,7 @@ export function nodeState({ ID, Status, Spec }: Node): { readonly mark: Mark; re
 
 export function formatRole({ Spec, ManagerStatus }: Node): string {
   if (ManagerStatus === undefined) return Spec.Role ?? 'worker'
-  return ManagerStatus.Leader === true ? 'manager, leader' : 'manager'
+  return ManagerStatus.Leader === true && !isStale.value ? 'manager, leader' : 'manager'
 }
 
 export function NodeState({ node }: { readonly node: Node }) {

@@ -5,7 +5,7 @@ import type { DataObject, Service } from '../api/types.js'
 import { formatAgo } from '../model/format.js'
 import { group } from '../model/group.js'
 import { ask, mayChange } from '../parts/dialog.js'
-import { Filter, matchesFilter } from '../parts/filter.js'
+import { emptyText, Filter, matchesFilter } from '../parts/filter.js'
 import { Table, type Column } from '../parts/table.js'
 import { NodeVolumes } from '../parts/volumes.js'
 import { Section } from '../parts/layout.js'
@@ -128,7 +128,13 @@ export function ObjectsPage() {
       </header>
       {groups.map(({ title, items }) => (
         <Section key={title} title={title}>
-          <Table label={title} columns={columns} rows={sorted(items)} keyOf={({ id }) => id} empty="None." />
+          <Table
+            label={title}
+            columns={columns}
+            rows={sorted(items)}
+            keyOf={({ id }) => id}
+            empty={emptyText('None.')}
+          />
         </Section>
       ))}
       <NodeVolumes />

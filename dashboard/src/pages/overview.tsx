@@ -1,6 +1,5 @@
 import { hostname, lastChange, nodes, countNodeTasks } from '../api/derived.js'
 import { fetchEventsSince } from '../api/events.js'
-import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
@@ -9,7 +8,7 @@ import { toMoment, timeline } from '../model/timeline.js'
 import { Applications } from '../parts/applications.js'
 import { Spark } from '../parts/chart.js'
 import { UsageWarnings } from '../parts/missing.js'
-import { Section } from '../parts/layout.js'
+import { Await, Section } from '../parts/layout.js'
 import { Problems } from '../parts/problems.js'
 import { Table, type Column } from '../parts/table.js'
 import { Timeline } from '../parts/timeline.js'
@@ -22,7 +21,7 @@ const busiestNodes = 8
 export function OverviewPage() {
   return (
     <>
-      {swarm.value && <Applications />}
+      <Applications />
       <Problems />
       <Section title="Capacity">
         <Capacity />
@@ -112,13 +111,19 @@ function Capacity() {
 }
 
 function LastChanges() {
-  const { data = [], error } = useLoaded(lastChange.value, () =>
+  const loaded = useLoaded(lastChange.value, () =>
     fetchEventsSince(Date.now() - dayMs, { type: ['service', 'node', 'secret', 'config'] }),
   )
-  if (error !== undefined) return <p class="error">{error}</p>
   return (
     <>
-      <Timeline moments={timeline(data.flatMap((event) => toMoment(event) ?? [])).slice(0, shownChanges)} />
+      <Await loaded={loaded}>
+        {(events) => (
+          <Timeline
+            moments={timeline(events.flatMap((event) => toMoment(event) ?? [])).slice(0, shownChanges)}
+            empty="No change was recorded in the last 24 hours."
+          />
+        )}
+      </Await>
       <p>
         <a href="/ui/changes">All changes</a>
       </p>

@@ -1,5 +1,5 @@
 import { commandLine } from '../../../src/model/text/shell.js'
-import { changeImage, removeService, getReplicaCount, rollBack, scale } from '../actions/services.js'
+import { changeImage, removeService, getReplicaCount, rollBack, runNow, scale } from '../actions/services.js'
 import { now, serviceName, getStackName, stateOf, tasksByService } from '../api/derived.js'
 import { fetchEventsSince } from '../api/events.js'
 import { call } from '../api/http.js'
@@ -17,7 +17,8 @@ import { CrashesSection } from '../parts/crashes.js'
 import { UsageSection } from '../parts/history.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
-import { Fact, Section, StackLink } from '../parts/layout.js'
+import { Await, Fact, Section, StackLink } from '../parts/layout.js'
+import { Runs } from '../parts/runs.js'
 import { Mounts, Variables } from '../parts/settings.js'
 import { SitesSection } from '../parts/sites.js'
 import { Slots } from '../parts/slots.js'
@@ -44,6 +45,7 @@ function Details({ service }: { readonly service: Service }) {
   )
   useUsage({ name: id })
   const revisions = history.data?.revisions ?? []
+  const runs = history.data?.runs
   const slots = groupBySlot(tasks, service.Spec.Mode)
   const replicas = getReplicaCount(service)
   const hasWhy = state !== undefined && !isSettled(state.state)
@@ -57,6 +59,7 @@ function Details({ service }: { readonly service: Service }) {
           <LogsButton service={id} />
           {mayAct && (
             <>
+              {state?.cron && <ActionButton action={runNow(state)}>Run now</ActionButton>}
               {replicas !== undefined && <ActionButton action={scale(service)}>Scale</ActionButton>}
               <ActionButton action={changeImage(service)}>Change image</ActionButton>
               {(replicas !== undefined || service.Spec.Mode?.Global !== undefined) && (
@@ -78,6 +81,11 @@ function Details({ service }: { readonly service: Service }) {
           kind !== 'service' && !(hasWhy && kind === 'deployment') && services.includes(serviceName(service))
         }
       />
+      {runs !== undefined && (
+        <Section title="Recent runs">
+          <Runs runs={runs} tasks={tasks} />
+        </Section>
+      )}
       {state !== undefined && <SitesSection of={[state]} scope={id} hidesTraffic />}
       <UsageSection scope={{ service: id }} current={usageOfService.value.get(id)} />
       <Section title="Tasks">
@@ -87,8 +95,7 @@ function Details({ service }: { readonly service: Service }) {
       <Mounts service={service} />
       <Variables service={service} />
       <Section title="What changed">
-        {history.error !== undefined && <p class="error">{history.error}</p>}
-        <History service={service} revisions={revisions} />
+        <Await loaded={history}>{() => <History service={service} revisions={revisions} />}</Await>
       </Section>
     </>
   )
@@ -180,13 +187,17 @@ function History({ service, revisions }: HistoryProps) {
     ])
     return [...tasks, ...nodes].flatMap((event) => toMoment(event) ?? [])
   })
-  if (events.error !== undefined) return <p class="error">{events.error}</p>
   return (
-    <Timeline
-      moments={timeline([...revisions.map(revisionToMoment), ...(events.data ?? [])])}
-      onRollBack={
-        mayAct ? ({ revision }) => ask(rollBack(service, revisions[0]?.revision, revision)) : undefined
-      }
-    />
+    <Await loaded={events}>
+      {(moments) => (
+        <Timeline
+          moments={timeline([...revisions.map(revisionToMoment), ...moments])}
+          empty=""
+          onRollBack={
+            mayAct ? ({ revision }) => ask(rollBack(service, revisions[0]?.revision, revision)) : undefined
+          }
+        />
+      )}
+    </Await>
   )
 }

@@ -1,5 +1,6 @@
 import { swarm } from '../api/live.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
+import { Loading } from '../parts/layout.js'
 import { Sites } from '../parts/sites.js'
 
 export function SitesPage() {
@@ -15,7 +16,8 @@ export function SitesPage() {
       </header>
       <Sites of={matching} />
       {services.length > 0 && matching.length === 0 && <p class="quiet">No site matches.</p>}
-      {services.length === 0 && (
+      {swarm.value === undefined && <Loading />}
+      {swarm.value !== undefined && services.length === 0 && (
         <p class="quiet">
           There are no sites. To publish one with HTTPS, give a service a label such as{' '}
           <code>skep.http=shop.example.org:80</code>.

@@ -1,17 +1,17 @@
 import { useState } from 'preact/hooks'
 import { argv } from '../../../src/model/text/shell.js'
 import { rebalance } from '../actions/nodes.js'
-import { hostname, isOneHost, nodes } from '../api/derived.js'
+import { hostname, isOneHost, isStale, nodes } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'
-import type { Node } from '../api/types.js'
+import type { Node, SwarmState } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
 import { count } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { addTargetFlags, Command } from '../parts/copy.js'
 import { ask, mayAdminister } from '../parts/dialog.js'
-import { Section } from '../parts/layout.js'
+import { Loading, Section } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 import type { Examination } from '../../../src/routes/schema/types.js'
@@ -27,18 +27,27 @@ const managerColumns: readonly Column<Node>[] = [
   {
     title: 'State',
     cell: ({ ManagerStatus }) => {
+      if (isStale.value) return <State mark="off">unknown</State>
       const isReachable = ManagerStatus?.Reachability === 'reachable'
       return <State mark={isReachable ? 'ok' : 'fail'}>{ManagerStatus?.Reachability ?? 'unknown'}</State>
     },
   },
-  { title: 'Leader', cell: ({ ManagerStatus }) => (ManagerStatus?.Leader === true ? 'yes' : 'no') },
+  {
+    title: 'Leader',
+    cell: ({ ManagerStatus }) => (isStale.value ? '–' : ManagerStatus?.Leader === true ? 'yes' : 'no'),
+  },
   { title: 'Address', kind: 'wide', cell: ({ ManagerStatus }) => ManagerStatus?.Addr },
 ]
+
+function describeQuorum({ hasLeader, managers: { spare } }: SwarmState): string {
+  if (!hasLeader) return 'The swarm has no leader, and accepts no changes. Running tasks continue.'
+  if (spare > 0) return `The swarm can lose ${count(spare, 'manager')} and still accept changes.`
+  return 'The swarm can lose none of them: without a majority of managers, it accepts no changes. Running tasks continue. A swarm with three managers can lose one.'
+}
 
 export function SwarmPage() {
   const managers = nodes.value.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
   const leader = managers.find(({ ManagerStatus }) => ManagerStatus?.Leader === true) ?? managers[0]
-  const { spare = 0 } = swarm.value?.managers ?? {}
   return (
     <>
       <header>
@@ -55,11 +64,7 @@ export function SwarmPage() {
         <p class="quiet">This swarm has one host.</p>
       ) : (
         <Section title="Managers">
-          <p>
-            {spare <= 0
-              ? 'The swarm can lose none of them: without a majority of managers, it accepts no changes. Running tasks continue. A swarm with three managers can lose one.'
-              : `The swarm can lose ${count(spare, 'manager')} and still accept changes.`}
-          </p>
+          {swarm.value && <p>{describeQuorum(swarm.value)}</p>}
           <Table
             label="Managers"
             columns={managerColumns}
@@ -92,7 +97,7 @@ function Join({ address }: { readonly address: string }) {
       </button>
     )
   if (error !== undefined) return <p class="error">{error}</p>
-  if (data === undefined) return null
+  if (data === undefined) return <Loading />
   const command = (token: string) => argv('docker swarm join', { '--token': token }, address)
   return (
     <>
@@ -130,7 +135,10 @@ const findingColumns: readonly Column<Examined>[] = [
 /** Shows the findings of `skep doctor --all`, such as those about certificates, Raft lag, clocks and disks. */
 function Examination() {
   const [all, setAll] = useState(false)
-  const { data, error } = useLoaded(String(all), () => call('GET /skep/v1/doctor', { query: { all } }))
+  const { data, error } = useLoaded(String(all), async () => ({
+    ...(await call('GET /skep/v1/doctor', { query: { all } })),
+    all,
+  }))
   const worstFirst = { fail: 0, warn: 1, skip: 2, ok: 3 }
   const findings = (data?.nodes ?? [])
     .flatMap((node) => node.findings.map((finding) => ({ ...finding, node: node.hostname })))
@@ -141,8 +149,8 @@ function Examination() {
   return (
     <Section title="Health">
       {error !== undefined && <p class="error">{error}</p>}
-      {data === undefined && error === undefined && <p class="quiet">Examining…</p>}
-      {data !== undefined && (
+      {data?.all !== all && error === undefined && <p class="quiet">Examining…</p>}
+      {data?.all === all && (
         <Table
           label="Findings"
           columns={findingColumns}

@@ -1,12 +1,12 @@
 import { byName, services, stateOf, statesByStack, getStackName, troubled } from '../api/derived.js'
-import { tables } from '../api/live.js'
-import type { ServiceState } from '../api/types.js'
+import { swarm, tables } from '../api/live.js'
+import type { ServiceState, StateName } from '../api/types.js'
 import { count, shortImage } from '../model/format.js'
 import { isSettled } from '../model/marks.js'
 import { addTargetFlags } from './copy.js'
 import { LatestDeployment } from './deployments.js'
 import { Filter, matchesFilter } from './filter.js'
-import { First, StackLink } from './layout.js'
+import { First, Loading, StackLink } from './layout.js'
 import { State } from './mark.js'
 import { ServiceMark } from './problems.js'
 import { SiteLink } from './sites.js'
@@ -44,11 +44,16 @@ function listApplications(): readonly Application[] {
   return applications
 }
 
-/** A stack has the state of its worst service. */
+/** A stack has the state of its worst service. It is green only if none is stopped. */
 export function StackMark({ states }: { readonly states: readonly ServiceState[] }) {
-  if (!states.some(needsAttention) && states.some(({ state }) => state === 'converged'))
-    return <State mark="ok">running</State>
-  const worst = states.find(needsAttention) ?? states[0]
+  const troubledService = states.find(needsAttention)
+  if (troubledService !== undefined) return <ServiceMark {...troubledService} />
+
+  const has = (wanted: StateName) => states.some(({ state }) => state === wanted)
+  if (has('stopped') && (has('converged') || has('scheduled')))
+    return <State mark="pause">partly stopped</State>
+  if (has('converged')) return <State mark="ok">running</State>
+  const [worst] = states
   return worst === undefined ? null : <ServiceMark {...worst} />
 }
 
@@ -64,7 +69,9 @@ export function Applications() {
         <h1>Applications</h1>
         {applications.length > firstCards && <Filter label="Filter by name or address" />}
       </header>
-      {applications.length === 0 && (
+      {swarm.value === undefined && <Loading />}
+      {applications.length > 0 && matching.length === 0 && <p class="quiet">No application matches.</p>}
+      {swarm.value !== undefined && applications.length === 0 && (
         <div class="card empty">
           <strong>Nothing is deployed yet</strong>
           <p class="quiet">
@@ -88,6 +95,7 @@ export function Applications() {
 function Card(application: Application) {
   const { name, states, serviceId } = application
   const urls = listUrls(application)
+  const stoppedUrls = listUrls({ name, states: states.filter(({ state }) => state === 'stopped') })
   const members = states
     .map((state) => tables.service.value.get(state.serviceId))
     .filter((service) => service !== undefined)
@@ -105,7 +113,9 @@ function Card(application: Application) {
       </div>
       <div class="addresses">
         {urls.slice(0, shownUrls).map((url) => (
-          <SiteLink key={url} url={url} />
+          <span key={url}>
+            <SiteLink url={url} /> {stoppedUrls.includes(url) && <small>stopped</small>}
+          </span>
         ))}
         {urls.length > shownUrls && <small>and {count(urls.length - shownUrls, 'other')}</small>}
         {urls.length === 0 && (

@@ -14,6 +14,7 @@ import {
 import { formatSchedule } from '../model/cron.js'
 import { formatAhead, formatBytes, formatDate, listText } from '../model/format.js'
 import { ActionButton, mayAdminister } from './dialog.js'
+import { emptyText } from './filter.js'
 import { Ago, Await, Section } from './layout.js'
 import { State } from './mark.js'
 import { Table, type Column } from './table.js'
@@ -21,7 +22,7 @@ import { call } from '../api/http.js'
 
 export const useBackups = () => usePolled('backups', () => call('GET /skep/v1/backups'), 2000)
 
-const getPageUrl = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
+export const getPageUrl = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
 
 export function BackupMark(backup: BackupState) {
   const [mark, text] = backupStatus(backup)
@@ -114,7 +115,7 @@ export function DataTable({ backups }: { readonly backups: readonly DataRow[] })
       rows={backups}
       most={40}
       keyOf={({ name }) => name}
-      empty="There is no local data to show."
+      empty={emptyText('There is no local data to show.')}
     />
   )
 }

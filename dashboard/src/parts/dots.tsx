@@ -1,4 +1,4 @@
-import { slotsOfService, stateOf } from '../api/derived.js'
+import { isUnreachable, slotsOfService, stateOf } from '../api/derived.js'
 import { markOfSlot, type Mark } from '../model/marks.js'
 import { MarkIcon } from './mark.js'
 
@@ -16,7 +16,9 @@ const words: Readonly<Record<Mark, string>> = {
 
 /** Shows one status icon per replica or, for many replicas, a count per icon. */
 export function Dots({ serviceId }: { readonly serviceId: string }) {
-  const marks = slotsOfService(serviceId).map((slot) => markOfSlot(slot, stateOf.value.get(serviceId)?.state))
+  const marks = slotsOfService(serviceId).map((slot) =>
+    isUnreachable(slot.current) ? 'wait' : markOfSlot(slot, stateOf.value.get(serviceId)?.state),
+  )
   const counts = new Map<Mark, number>()
   for (const mark of marks) counts.set(mark, (counts.get(mark) ?? 0) + 1)
   const label = [...counts].map(([mark, number]) => `${number} ${words[mark]}`).join(', ')

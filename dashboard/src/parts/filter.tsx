@@ -25,6 +25,10 @@ export function matchesFilter(...texts: readonly (string | undefined)[]): boolea
     .every((word) => text.includes(word))
 }
 
+/** Returns the text for an empty list. It is `none` only if no filter can have hidden the rows. */
+export const emptyText = (none: string): string =>
+  filterText() === '' ? none : 'Nothing matches the filter.'
+
 /** Returns the option of the `Choice` with this name, or '' for all. */
 export const chosen = (name: string): string => route.value.query.get(name) ?? ''
 

@@ -40,6 +40,8 @@ export const StackLink = ({ name }: { readonly name: string }) => (
   <a href={`/ui/stacks/${encodeURIComponent(name)}`}>{name}</a>
 )
 
+export const Loading = () => <p class="quiet">Loading…</p>
+
 /** Shows data once it has arrived, or the reason why it has not. */
 export function Await<T>({
   loaded,
@@ -49,7 +51,7 @@ export function Await<T>({
   readonly children: (data: T) => ComponentChildren
 }) {
   if (loaded.error !== undefined) return <p class="error">{loaded.error}</p>
-  return loaded.data === undefined ? <p class="quiet">Loading…</p> : <>{children(loaded.data)}</>
+  return loaded.data === undefined ? <Loading /> : <>{children(loaded.data)}</>
 }
 
 interface FirstProps<T> {

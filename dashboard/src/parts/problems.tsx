@@ -1,6 +1,7 @@
 import { getTraits, pickNextStep } from '../../../src/model/problems/problem-kinds.js'
 import { argv } from '../../../src/model/text/shell.js'
-import { rollBack } from '../actions/services.js'
+import { backUp } from '../actions/backups.js'
+import { rollBack, runNow } from '../actions/services.js'
 import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
@@ -125,6 +126,7 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
           </details>
         )}
         <div class="buttons">
+          <RunAgain {...problem} />
           {service && <LogsButton service={service.ID} />}
           {culprit && <LogsButton service={culprit.serviceId} />}
           {mayAct &&
@@ -150,6 +152,17 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
       </div>
     </li>
   )
+}
+
+/** Offers a button if a remedy is to run a cron job or a backup now. */
+function RunAgain({ remedies, services: [name = ''] }: Problem) {
+  const suggests = (command: string) => remedies.some((remedy) => runs(remedy, argv(command, name)))
+  const state = stateOf.value.get(serviceNamed.value.get(name)?.ID ?? '')
+  if (mayAct && state?.cron && suggests('skep run'))
+    return <ActionButton action={runNow(state)}>Run now</ActionButton>
+  if (mayAdminister && suggests('skep backup now'))
+    return <ActionButton action={backUp(name)}>Back up now</ActionButton>
+  return null
 }
 
 function RemedyList({ remedies }: { readonly remedies: readonly Remedy[] }) {
@@ -179,7 +192,7 @@ function Unsettled(service: ServiceState) {
             in stack <StackLink name={stack} />
           </span>
         )}
-        {!isCrashing && (
+        {!isCrashing && service.cron === undefined && (
           <span class="quiet">
             {running} of {desired} running
           </span>

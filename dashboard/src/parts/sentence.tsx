@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { getTraits } from '../../../src/model/problems/problem-kinds.js'
-import { isOneHost, problemCount, troubled } from '../api/derived.js'
+import { isOneHost, isStale, problemCount, troubled } from '../api/derived.js'
 import { swarm } from '../api/live.js'
 import type { StateName, SwarmState } from '../api/types.js'
 import { count } from '../model/format.js'
@@ -26,6 +26,7 @@ export function Sentence() {
       {acknowledged.length > 0 && <Part href="/ui">{`${acknowledged.length} acknowledged`}</Part>}
       {!hasLeader && <Part href="/ui/swarm">the swarm has no leader, and accepts no changes</Part>}
       <Part href="/ui/services">
+        {isStale.value && 'last known: '}
         {services.length === 0 ? 'no services' : `${healthy} of ${count(services.length, 'service')} healthy`}
       </Part>
       {unsettled(state).map(([name, number]) => (
@@ -71,6 +72,8 @@ function unsettled({ services }: SwarmState): readonly (readonly [StateName, num
 }
 
 function worstMark(state: SwarmState) {
+  const isAllStopped = state.services.length > 0 && state.services.every((one) => one.state === 'stopped')
+  if (state.converged && isAllStopped) return 'off'
   if (state.converged) return state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
   const [worst] = unsettled(state)
   const others = state.problems.filter(({ kind }) => getTraits(kind).needsAction)

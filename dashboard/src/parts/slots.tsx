@@ -1,5 +1,5 @@
 import { formatTaskEnd } from '../../../src/model/tasks/task-end.js'
-import { crashLooping, nodeName, now } from '../api/derived.js'
+import { crashLooping, isUnreachable, nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
 import { formatAgo } from '../model/format.js'
@@ -70,6 +70,7 @@ const NodeLink = ({ id }: { readonly id: string | undefined }) =>
 
 export function TaskState({ task }: { readonly task: Task }) {
   const { State: state, Err = '', Timestamp } = task.Status
+  if (isUnreachable(task)) return <State mark="wait">node down</State>
   return (
     <span title={`${formatAgo(Timestamp, now.value)}${Err === '' ? '' : `: ${Err}`}`}>
       {crashLooping.value.has(task.ID) ? (
@@ -85,7 +86,7 @@ export function TaskState({ task }: { readonly task: Task }) {
 /** Empty if the task has no container. */
 const containerId = (task: Task) => task.Status.ContainerStatus?.ContainerID ?? ''
 
-const TaskLogs = ({ task }: { readonly task: Task }) =>
+export const TaskLogs = ({ task }: { readonly task: Task }) =>
   containerId(task) === '' ? null : (
     <button type="button" class="quiet" onClick={() => showLogs({ task })}>
       Logs

@@ -7,12 +7,14 @@ import { MarkIcon } from './mark.js'
 
 interface TimelineProps {
   readonly moments: readonly Moment[]
+  /** The text for an empty list. It must say what the list covers. */
+  readonly empty: string
   /** If set, the timeline offers a rollback to each revision. */
   readonly onRollBack?: ((revision: Revision) => void) | undefined
 }
 
-export function Timeline({ moments, onRollBack }: TimelineProps) {
-  if (moments.length === 0) return <p class="quiet">Nothing has happened.</p>
+export function Timeline({ moments, empty, onRollBack }: TimelineProps) {
+  if (moments.length === 0) return <p class="quiet">{empty}</p>
   return (
     <ol class="timeline">
       {moments.map((moment) => {

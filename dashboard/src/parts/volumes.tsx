@@ -4,7 +4,7 @@ import { call } from '../api/http.js'
 import { usePolled } from '../api/use.js'
 import { getServiceName } from '../model/backups.js'
 import { formatBytes, formatSource } from '../model/format.js'
-import { matchesFilter } from './filter.js'
+import { emptyText, matchesFilter } from './filter.js'
 import { Await, Section } from './layout.js'
 import { State } from './mark.js'
 import { Table, type Column } from './table.js'
@@ -69,7 +69,7 @@ export function NodeVolumes() {
                 .filter(({ name, hostname, users }) => matchesFilter(name, hostname, ...users))
                 .sort((a, b) => Number(isUnused(b)) - Number(isUnused(a)))}
               keyOf={({ nodeId, name }) => `${nodeId} ${name}`}
-              empty="None."
+              empty={emptyText('None.')}
             />
             {mayAdminister && volumes.some(isUnused) && (
               <p class="quiet">

@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { BackupState } from '../../../src/routes/schema/backups.js'
+import { TestBrowser } from '../../lib/clients/browser.js'
+import { startUi } from '../../lib/clients/ui-process.js'
+import { TestCluster } from '../../lib/cluster/cluster.js'
+import { eventually } from '../../lib/eventually.js'
+import { needs } from '../../lib/needs.js'
+
+test('the dashboard claims only what it knows', { skip: needs('cli', 'chromium') }, async (t) => {
+  const cluster = await TestCluster.start(3)
+  t.after(() => cluster.stop())
+  await cluster.form(3)
+  const { docker, skepd } = cluster.node(1)
+  const create = async (flags: string) =>
+    (await docker.ok(`service create -d --no-resolve-image ${flags} nginx`)).trim()
+  const inShop = '-l com.docker.stack.namespace=shop'
+  const agent = await create(`--name shop_agent ${inShop} --mode global`)
+  await create(`--name shop_web ${inShop} -l skep.http=shop.test:80 --replicas 0`)
+
+  const { ui, url, origin } = await startUi(skepd.host)
+  t.after(() => ui.signal('SIGKILL'))
+  const browser = await TestBrowser.start()
+  t.after(() => browser.stop())
+  const { page } = browser
+  const [main, dialog] = [page.locator('main'), page.getByRole('dialog')]
+  const shows = (hasText: string | RegExp, where = main) => where.filter({ hasText }).first().waitFor()
+  const open = (path: string) => page.goto(`${origin}/ui${path}`)
+  const press = (name: string, where = main) =>
+    where.getByRole('button', { name, exact: true }).first().click()
+  await page.goto(url)
+
+  await t.test('a stack whose site is stopped is not green', async () => {
+    const card = page.locator('.cards li', { hasText: 'shop.test' })
+    // This swarm has no proxy.
+    await press('Acknowledge')
+    await press('Acknowledge', dialog)
+    await shows(/partly stopped.*shop\.test stopped/, card)
+    assert.equal(await card.locator('.head .ok').count(), 0)
+    await shows('node node-3 joined')
+  })
+
+  await t.test('a list that is loading does not claim to be empty', async () => {
+    for (const [held, paths] of [
+      ['**/events?*', ['', '/changes', `/services/${agent}`]],
+      ['**/skep/v1/status', ['', '/sites']],
+    ] as const) {
+      await page.route(held, () => undefined)
+      for (const path of paths) {
+        await open(path)
+        await shows('Loading…')
+        assert.doesNotMatch(await main.innerText(), /No change|Nothing is deployed|There are no sites/)
+      }
+      await page.unrouteAll()
+    }
+    await open('/changes?filter=nonsense')
+    await shows('Nothing matches the filter.')
+  })
+
+  await t.test('a cron job runs now, and lists its runs with their logs', async () => {
+    const labels = '--container-label skep.sim.exit=3@200ms --container-label skep.sim.log=hello@50ms'
+    const job = await create(`--name report --mode replicated-job -l skep.cron=@yearly ${labels}`)
+    const runs = page.getByRole('table', { name: 'Recent runs' })
+    await open(`/services/${job}`)
+    await shows('No run has been recorded yet.')
+    await press('Run now')
+    await press('Run', dialog)
+    await shows(/#1.*failed.*exited with code 3/, runs)
+    await press('Logs', runs)
+    await shows('hello', page.getByRole('log'))
+
+    // The problem on the first page has the button too.
+    await docker.ok('service update -d --container-label-rm skep.sim.exit report')
+    await open('')
+    await press('Run now')
+    await press('Run', dialog)
+    await shows('report is starting.', page.locator('.notice'))
+    await open(`/services/${job}`)
+    await shows('Current run')
+    await press('Run now')
+    await shows(/Run 2 is still in progress.*run --replace report/, dialog)
+    await press('Stop it and run again', dialog)
+    await shows(/#3.*running.*#2.*replaced.*#1.*failed/, runs)
+    assert.deepEqual(await browser.review('build/dashboard/cron-job'), [])
+    await docker.ok('service rm report')
+  })
+
+  await t.test('a backup lists its runs', async () => {
+    // Simulated engines make no backups.
+    const [startedAt, endedAt] = ['2027-01-08T03:00:00Z', '2027-01-08T03:00:41Z']
+    const backup: BackupState = {
+      name: 'shop_db.1',
+      volumes: ['shop_data'],
+      lost: [],
+      saved: [],
+      hostname: 'node-1',
+      schedule: '@daily',
+      nextRunAt: endedAt,
+      activity: 'idle',
+      doneBytes: 0,
+      totalBytes: 0,
+      problem: '',
+      runs: [{ result: 'failed', startedAt, endedAt, error: 'the bucket is full' }],
+    }
+    const json = { target: '/backups', backups: [backup, { ...backup, name: '(swarm)', volumes: [] }] }
+    await page.route('**/skep/v1/backups', (route) => route.fulfill({ json }))
+    for (const name of ['(swarm)', 'shop_db.1']) {
+      await open('/backups')
+      await page.getByRole('link', { name }).click()
+      await shows(/Recent runs.*41 s.*failed the bucket is full/)
+    }
+    await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  await t.test('a task on a dead node does not count as running', async () => {
+    await open(`/services/${agent}`)
+    await cluster.takeDown(3)
+    await shows('node-3 is down', page.locator('.sentence'))
+    await shows('node down', page.getByRole('row', { name: 'node-3' }))
+    await open('/services')
+    await page.getByRole('img', { name: /^(?=.*2 running)(?=.*1 waiting)/ }).waitFor()
+  })
+
+  await t.test('without a leader, no node looks ready, and the tab says why', async () => {
+    await open('/nodes')
+    await shows('ready')
+    await cluster.node(2).skepd.kill()
+    await shows(/no leader.*last known/, page.locator('.sentence'))
+    assert.equal(await page.title(), 'No leader · Skep')
+    assert.doesNotMatch(await main.getByRole('table').innerText(), /ready|leader/)
+    await page.getByRole('link', { name: 'Overview' }).click()
+    const changes = page.getByRole('region', { name: 'Last changes' })
+    await changes.locator('.error, .timeline').waitFor()
+    await cluster.node(2).skepd.restart()
+    await shows('is down', changes.locator('.timeline'))
+    await shows('managers 2 of 3', page.locator('.sentence'))
+  })
+
+  await t.test('without its daemon, the tab does not look calm', async () => {
+    await skepd.kill()
+    await eventually('the title to change', async () => (await page.title()) === 'No connection · Skep')
+  })
+})
