@@ -42,9 +42,14 @@ export function commandsOf(page: string, part: string): readonly [PageCommand, .
   return [first, ...more]
 }
 
-/** The content of a file that a page shows in a block whose first line is `# NAME`. Fails if there is none. */
-export function fileOf(page: string, name: string): string {
-  const content = readFileSync(page, 'utf8').split(`\n# ${name}\n`)[1]?.split('```')[0]
+/**
+ * The content of a file that a page shows in a block whose first line is `# NAME`. Fails if there is none.
+ * @param heading the beginning of the heading below which to look. Default: the whole page.
+ */
+export function fileOf(page: string, name: string, heading?: string): string {
+  const markdown = readFileSync(page, 'utf8')
+  const section = heading === undefined ? markdown : markdown.split(`\n## ${heading}`)[1]
+  const content = section?.split(`\n# ${name}\n`)[1]?.split('```')[0]
   return content ?? assert.fail(`${page} does not show ${name}`)
 }
 
