@@ -1,0 +1,10 @@
+// Node.js preloads this file into a daemon, to give it the wall clock of `ShiftedClock`.
+import { readFileSync } from 'node:fs'
+import { applyShift, clockVariable, type Shift } from './shifted-clock.js'
+
+const readRealClock = Date.now
+const readShift = () => JSON.parse(readFileSync(process.env[clockVariable] ?? '', 'utf8')) as Shift
+
+let shift = readShift()
+setInterval(() => (shift = readShift()), 200).unref()
+Date.now = () => applyShift(shift, readRealClock())
