@@ -20,7 +20,7 @@ const swarmCommands = {
     'service|stack|node|secret|config|events|exec|cp|swarm (?:ca|init|update|unlock|join-token)|volume (?:create|update)|network create --driver',
   // `user add`, and `user grant` inside a sentence, get no flags. They are meant for an administrator, whose context
   // differs from the reader's.
-  skep: 'audit|backup|build|cp|deploy|doctor|down|drain|exec|explain|(?<=^ *skep )user grant|history|host|http|images|keys|kill|label|logs|ls|notify|port|prune|ps|pull|rebalance|restart|rm|rollback|run|scale|start|stats|status|stop|swarm|ui|up|usage|user (?:ls|rm)|volume',
+  skep: 'audit|backup|build|cp|crashes|deploy|doctor|down|drain|exec|explain|(?<=^ *skep )user grant|history|host|http|images|keys|kill|label|logs|ls|notify|port|prune|ps|pull|rebalance|restart|rm|rollback|run|scale|start|stats|status|stop|swarm|ui|up|usage|user (?:ls|rm)|volume',
 }
 /**
  * Matches where a command can start: at the beginning of a line, or after a quote, a colon or a shell operator. A line

@@ -19,6 +19,7 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep doctor', /checks ok/],
   ['skep explain hello_db', /host-1/],
   ['skep history hello', /\+ hello_db/],
+  ['skep crashes hello', /No crash is recorded|hello_/],
   ['skep rollback hello --to 999 2>&1 || true', /has no deployment 999/],
   ['skep audit', /login=admin/],
   ['skep http ls', /hello\.test/],
