@@ -30,6 +30,8 @@ const labelLengths: Readonly<Record<string, number>> = {
   'skep.backup.before': 65_536,
   'skep.files': 65_536,
   'skep.http': 65_536,
+  'skep.post-start': 65_536,
+  'skep.pre-stop': 65_536,
   'skep.project-paths': 65_536,
   'skep.http.allow': 4096,
   'skep.http.redirect': 65_536,
