@@ -54,7 +54,7 @@ export function Logs({ route, id }: LogTarget) {
           lastTop.current = scrollTop
         }}
       >
-        {lines.length === 0 && error === '' && <span class="quiet">Nothing has been written yet.</span>}
+        {lines.length === 0 && error === '' && <span class="quiet">Waiting for the first line…</span>}
         {lines.map((line) => (
           <Line key={line.number} {...line} />
         ))}
