@@ -34,10 +34,10 @@ export async function createOtherStack(admin: ApiCall, replicas: number) {
   const file = { Labels: foreign, Data: Buffer.from(marker).toString('base64') }
   const secret = (await ok(admin, 'POST', '/secrets/create', { Name: `${marker}_key`, ...file })).ID
   const config = (await ok(admin, 'POST', '/configs/create', { Name: `${marker}_conf`, ...file })).ID
-  const overlay = (Name: string, Labels = {}) =>
-    ok<{ Id: string }>(admin, 'POST', '/networks/create', { Name, Labels, Driver: 'overlay' })
-  const network = (await overlay(`${marker}_net`, foreign)).Id
-  await overlay('shared')
+  const overlay = (Name: string, settings: object) =>
+    ok<{ Id: string }>(admin, 'POST', '/networks/create', { Name, Driver: 'overlay', ...settings })
+  const network = (await overlay(`${marker}_net`, { Labels: foreign })).Id
+  await overlay('shared', { IPAM: { Config: [{ Subnet: '10.77.0.0/24' }] } })
   const spec = shopService(`${marker}_web`, {
     Labels: foreign,
     Mode: { Replicated: { Replicas: replicas } },
@@ -82,14 +82,14 @@ function serviceWays({ secret, config, network }: OtherStack): Readonly<Record<s
     },
     'a foreign network': { task: { Networks: [{ Target: network }] } },
     'the network of the host': { task: { Networks: [{ Target: 'host' }] } },
-    'the network of a foreign service': label('skep.network-mode', `service:${marker}_web`),
+    'the network of another service': label('skep.network-mode', 'service:shop_vpn'),
     'the default bridge': { task: { Networks: [{ Target: 'bridge' }] } },
     'a capability': { container: { CapabilityAdd: ['CAP_SYS_ADMIN'] } },
     'a backup': { Labels: { 'skep.backup': '@daily', 'skep.backup.mode': 'live' } },
     'a device': label('skep.devices', '/dev/sda'),
     'a rule for devices': label('skep.device-cgroup-rules', 'b *:* rwm'),
     'a runtime': label('skep.runtime', 'runc'),
-    'a fixed address': label('skep.ip', 'shop_default=10.0.1.9'),
+    'a fixed address': { ...label('skep.ip', 'shared=10.77.0.200'), task: shared },
     'a GPU': label('skep.gpus', 'all'),
     privileged: label('skep.privileged', 'true'),
     'a privileged hook': label('skep.post-start', '[{"command":["true"],"privileged":true}]'),
@@ -153,6 +153,7 @@ export async function assertNoEscape(admin: ApiCall, deployers: readonly ApiCall
     const { Version } = await ok<{ Version: { Index: number } }>(admin, 'GET', `/services/${Name}`)
     return `/services/${Name}/update?version=${Version.Index}${query}`
   }
+  await ok(admin, 'POST', '/services/create', shopService('shop_vpn'))
   for (const [what, parts] of Object.entries(serviceWays(other))) {
     const spec = shopService(Name, parts)
     await refused(what, 'POST', '/services/create', spec)
@@ -180,6 +181,7 @@ export async function assertNoEscape(admin: ApiCall, deployers: readonly ApiCall
     await ok(admin, 'DELETE', `/services/${Name}`)
     turn++
   }
+  await ok(admin, 'DELETE', '/services/shop_vpn')
 
   await ok(deployer, 'POST', '/services/create', clean)
   const digest = `sha256:${'0'.repeat(64)}`
