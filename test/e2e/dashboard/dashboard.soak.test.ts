@@ -48,7 +48,7 @@ test(
       assert.ok(above > 0 && below === 0, `the log is not at its end: ${above} pixels above, ${below} below`)
       await follow('shop')
       await askToRollBack()
-      await shows(/shop_worker.*Args.*orders.*skep rollback shop --to \d/, dialog)
+      await shows(/shop_worker.*command.*orders.*skep rollback shop --to \d/, dialog)
       await press('Roll back', dialog)
       await stateIs('running')
       assert.match(await lab.inTask('shop_worker', 'ps'), /sleep 1d/)
@@ -112,8 +112,8 @@ test(
       assert.match(await services.text(), /POSTGRES_PASSWORD=\(hidden\)/)
       assert.doesNotMatch(await services.text(), /hunter2/)
       for (const [link, text] of [
-        ['shop', /Deployment 1.*shop_data/],
-        ['db', /every day.*hidden from viewers/],
+        ['shop', /Deployment 1.*shop_data/s],
+        ['db', /every day.*hidden from viewers/s],
       ] as const) {
         await follow(link)
         await shows(text)
