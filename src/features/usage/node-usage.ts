@@ -14,7 +14,7 @@ export interface Sampler {
   diskSpace(): Promise<DiskSpace | undefined>
 }
 
-/** What the feature's worker part shares with the metrics and with the manager on the same node. */
+/** The worker shares this with the metrics, and with the manager on the same node. */
 export class NodeUsage {
   readonly sampler: Sampler
   /** Set while this node runs a manager. Other managers read its marks through the worker part's tunnel. */

@@ -47,7 +47,7 @@ interface Space {
   readonly pools: readonly AddressPool[]
 }
 
-/** What a task or a service asks of a network. All addresses are without a prefix length. */
+/** The request of a task or a service to a network. All addresses are without a prefix length. */
 interface AddressRequest {
   /** Addresses that a user chose, or that the service had before. */
   readonly requested?: readonly string[] | undefined

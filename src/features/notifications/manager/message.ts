@@ -18,7 +18,7 @@ export interface Notification {
   readonly ended: readonly Pick<Problem, 'text'>[]
 }
 
-/** What a service does with a text. */
+/** A service's markup and size limit. */
 interface TextStyle {
   /** Neutralizes the service's markup, such as mentions and links. */
   readonly escape: (line: string) => string

@@ -35,7 +35,7 @@ interface Findings {
   readonly present: ReadonlySet<string>
 }
 
-/** What the leader keeps in memory about a channel. */
+/** The leader's in-memory state of a channel. */
 interface Outbox {
   /** The channel's key in the queue. It is not the URL, because keys appear in logs. */
   readonly key: string

@@ -9,7 +9,7 @@ import { searchLogsCall, type Line, type LogQuery, type Matches } from '../calls
 import { emptySearch, lineSize, searchAll, throttleProgress, type Search } from '../matches.js'
 import { searchStream, type ReadBatches } from '../stream-search.js'
 
-/** What a search needs of a task on this node. */
+/** The parts of a local task that a search needs. */
 export interface SearchedTask {
   readonly task: Pick<TaskManager['task'], 'id'>
   readonly status: Pick<TaskManager['status'], 'state'>

@@ -15,7 +15,7 @@ export const aLine = (ms: number, text: string, taskId = 't'): Line => ({
   text,
 })
 
-/** What a search must find. */
+/** The criteria of a search. */
 export function grep(
   lines: readonly Line[],
   { text, since = '', until = '9', newestFirst }: LogQuery,
