@@ -59,3 +59,9 @@ test('the simulation notices if an update no longer counts the slots that it has
   })
   await assert.rejects(playWith(excuse, ['exits']), /slots are down at a time/)
 })
+
+test(
+  'a service without a good release does not roll back to a spec that fits no node',
+  { todo: 'its slots restart with the previous spec, and stay down' },
+  () => runReleases(1_001_144),
+)
