@@ -18,7 +18,13 @@ export function parseTime(text: string): number | undefined {
   if (!/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/.test(text)) return undefined
   // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
   const unixMs = Date.parse(text)
-  return Number.isNaN(unixMs) ? undefined : unixMs
+  return Number.isNaN(unixMs) || isPastEndOfMonth(text.slice(0, 10)) ? undefined : unixMs
+}
+
+/** Whether a day such as `2026-02-30` does not exist. `Date.parse` would continue to count in the next month. */
+function isPastEndOfMonth(day: string): boolean {
+  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
+  return day.slice(8) > '28' && !formatTime(Date.parse(day)).startsWith(day)
 }
 
 /** Parses a timestamp with up to nine fractional digits. @returns Unix nanoseconds, or undefined if it is invalid. */
@@ -26,9 +32,8 @@ export function parseTimeNs(text: string): bigint | undefined {
   const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text)
   if (match === null) return undefined
   const [, seconds = '', fraction = '', zone = ''] = match
-  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
-  const ms = Date.parse(seconds + zone)
-  return Number.isNaN(ms) ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
+  const ms = parseTime(seconds + zone)
+  return ms === undefined ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
 }
 
 /** Formats Unix nanoseconds with nine fractional digits, so that such times sort as text. Times before 1970 become 1970. */

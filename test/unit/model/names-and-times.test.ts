@@ -5,7 +5,7 @@ import {
   checkServiceOrNetworkName,
   randomName,
 } from '../../../src/model/validation/names.js'
-import { formatTime, parseTime } from '../../../src/model/text/time.js'
+import { formatTime, parseTime, parseTimeNs } from '../../../src/model/text/time.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('names that Docker accepts are accepted', () => {
@@ -41,4 +41,12 @@ test('only RFC 3339 times are parsed', () => {
   for (const text of ['', '2026', '2026-11-21', '21 Nov 2026', '2026-13-01T00:00:00Z']) {
     assert.equal(parseTime(text), undefined, text)
   }
+})
+
+test('a day that its month lacks is refused', () => {
+  for (const day of ['2026-02-29', '2026-02-30', '2026-04-31', '2100-02-29']) {
+    assert.equal(parseTime(`${day}T00:00:00Z`), undefined, day)
+    assert.equal(parseTimeNs(`${day}T00:00:00.5Z`), undefined, day)
+  }
+  assert.equal(parseTime('2028-02-29T23:30:00-02:00'), Date.UTC(2028, 2, 1, 1, 30))
 })
