@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { maxHeaderSize, type IncomingMessage, type ServerResponse } from 'node:http'
 import rateLimit from '@fastify/rate-limit'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from '../env/env.js'
@@ -44,6 +44,15 @@ const defaultBodyLimitBytes = 8 * 1024 * 1024
 /** Length limit for IDs and names in URL paths. It is generous, because Docker has no limit. */
 const maxPathPartLength = 8192
 
+const formatRefusal = (status: string, type: string, body: string) =>
+  `HTTP/1.1 ${status}\r\nContent-Type: ${type}\r\nConnection: close\r\n\r\n${body}`
+const malformedRequest = formatRefusal('400 Bad Request', 'text/plain; charset=utf-8', '400 Bad Request')
+const headersTooLarge = formatRefusal(
+  '431 Request Header Fields Too Large',
+  'application/json',
+  `{"message":"request URL and headers are too large: the limit is ${maxHeaderSize} bytes"}\n`,
+)
+
 /**
  * Creates the HTTP app, which serves Docker's API (with or without a version prefix), the OpenAPI document and the API
  * reference page. The app does not listen on a port: the caller passes connections to `app.server`.
@@ -70,14 +79,10 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
       request.apiVersion = maxApiVersion
       sendError(env, error, request, reply)
     },
-    clientErrorHandler: (_error, socket) => {
-      if (socket.writable) {
-        socket.end(
-          'HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request',
-        )
-      } else {
-        socket.destroy()
-      }
+    clientErrorHandler: (error, socket) => {
+      if (socket.writable)
+        socket.end(error.code === 'HPE_HEADER_OVERFLOW' ? headersTooLarge : malformedRequest)
+      else socket.destroy()
     },
   })
   // dockerd keeps idle connections forever, and sends no `Keep-Alive` header. HTTP/2 forbids that header, so it breaks

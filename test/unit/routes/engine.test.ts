@@ -202,6 +202,10 @@ describe('clients that behave oddly', () => {
       await send('GET /nodes/%zz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'),
       /^HTTP\/1\.1 400 [^]*"message"/,
     )
+    assert.match(
+      await send(`GET /skep/v1/logs?text=${'a'.repeat(20_000)} HTTP/1.1\r\nHost: x\r\n\r\n`),
+      /^HTTP\/1\.1 431 [^]*\{"message":"request URL and headers are too large: the limit is 16384 bytes"\}\n$/,
+    )
     assert.match(await send('GET /_ping HTTP/1.0\r\n\r\n'), /OK$/)
   })
 
