@@ -1,9 +1,14 @@
 import { stripVTControlCharacters } from 'node:util'
-import { Command, Option } from 'commander'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { readFrames, readLines } from '../../client/multiplexed.js'
 import { errorText } from '../../model/errors.js'
-import { findOldestByService, type SearchedLogs } from '../../model/logs/search.js'
+import {
+  findOldestByService,
+  isSearchText,
+  searchTextRule,
+  type SearchedLogs,
+} from '../../model/logs/search.js'
 import { tryParseJson } from '../../model/text/json.js'
 import { escapedLine, foreignLineBreak } from '../../model/text/printable.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
@@ -53,7 +58,7 @@ With --search, the nodes search the logs of all releases, and --tail counts the 
   )
   .addOption(
     new Option('--search <TEXT>', 'Only lines with this text, in upper or lower case')
-      .argParser(nonEmpty)
+      .argParser(parseSearchText)
       .conflicts('follow'),
   )
   .option('-t, --timestamps', 'Print the time of each line', false)
@@ -243,6 +248,11 @@ async function fetchSlot(api: DaemonClient, id: string): Promise<string | number
   if (task?.Slot || !task?.NodeID) return task?.Slot ?? id
   const node = await tolerating([404], call(api, 'GET /nodes/{id}', { id: task.NodeID }))
   return node?.Description?.Hostname ?? id
+}
+
+function parseSearchText(text: string): string {
+  if (!isSearchText(text)) throw new InvalidArgumentError(`It ${searchTextRule}.`)
+  return nonEmpty(text)
 }
 
 /** Parses `--since` and `--until`. Like Docker, it accepts Unix seconds. It refuses other numbers, such as `30` for `30m`. */

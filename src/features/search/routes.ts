@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 import { findNode, findService, stackNotFound } from '../../manager/control/lookup.js'
 import { badRequest } from '../../model/errors.js'
-import { maxSearchTextLength } from '../../model/logs/search.js'
+import { isSearchText, searchTextRule } from '../../model/logs/search.js'
 import type { Task } from '../../model/objects.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { formatTimeNs, parseTimeNs } from '../../model/text/time.js'
@@ -61,24 +61,23 @@ export function registerSearchRoute(app: FastifyInstance, { env, closing }: Rout
 }
 
 function parseQuery({ text = '', order, ...times }: Parameters): LogQuery {
-  if (text.length > maxSearchTextLength || /[\r\n]/.test(text))
-    throw invalidInput(
-      { parameter: 'text' },
-      'invalid',
-      `must be one line of at most ${maxSearchTextLength} characters`,
-    )
+  if (!isSearchText(text)) throw invalidInput({ parameter: 'text' }, 'invalid', searchTextRule)
   const parse = (parameter: 'since' | 'until') => {
     const given = times[parameter]
     if (!given) return undefined
     const ns = parseTimeNs(given)
     if (ns === undefined || ns < 0n || ns > latestNs)
-      throw invalidInput({ parameter }, 'invalid', 'must be a time such as 2027-01-07T03:00:00Z')
+      throw invalidInput(
+        { parameter },
+        'invalid',
+        'must be a time from 1970 to 2260, such as 2027-01-07T03:00:00Z',
+      )
     return formatTimeNs(ns)
   }
   const since = parse('since')
   const until = parse('until')
-  if (since !== undefined && until !== undefined && until < since)
-    throw invalidInput({ parameter: 'until' }, 'invalid', 'must not be before since')
+  if (since !== undefined && until !== undefined && until <= since)
+    throw invalidInput({ parameter: 'until' }, 'invalid', 'must be later than since')
   return { text, newestFirst: order === 'newest', ...(since && { since }), ...(until && { until }) }
 }
 

@@ -1,6 +1,12 @@
 /** The longest text that a search of logs accepts, in characters. */
 export const maxSearchTextLength = 200
 
+/** What `isSearchText` requires, for error messages. */
+export const searchTextRule = `must be one line of at most ${maxSearchTextLength} characters`
+
+export const isSearchText = (text: string): boolean =>
+  text.length <= maxSearchTextLength && !/[\r\n]/.test(text)
+
 /** The logs that a search has covered, as the API lists them. */
 export type SearchedLogs = readonly { readonly serviceName: string; readonly oldestAt?: string }[]
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { logsCommand } from '../../../src/cli/logs/command.js'
 import { mergeLogs } from '../../../src/cli/logs/lines.js'
 
 /** @param batches each digit stands for a line with that time. */
@@ -22,4 +23,10 @@ test('a line is printed as soon as no log can have an earlier one', async () => 
 
 test('a clock that jumps back loses no line', async () => {
   assert.deepEqual(await merged(logOf('81', '2'), logOf('5')), ['18', '2', '5'])
+})
+
+test('a search text that the daemon would refuse is refused before the request', () => {
+  const option = logsCommand.options.find(({ long }) => long === '--search')
+  for (const text of ['a'.repeat(20_000), 'two\nlines'])
+    assert.throws(() => option?.parseArg?.(text, ''), /It must be one line of at most 200 characters/)
 })

@@ -168,6 +168,8 @@ test('a bad search gets 400 or 404', async (t) => {
     'since=3:00',
     'since=9999-01-01T00:00:00Z',
     `since=${timeAt(1)}&until=${timeAt(0)}`,
+    `since=${timeAt(1)}&until=${timeAt(1)}`,
+    'since=2026-02-30T00:00:00Z',
     'limit=0',
     'order=up',
   ]
