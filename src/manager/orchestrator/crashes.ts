@@ -51,6 +51,8 @@ export function addCrashes(
 function continues(series: Series, task: Task): boolean {
   return (
     statusTimeMs(task) - series.latestMs < seriesGapMs &&
+    // Users see the nodes' times. These can be further apart, as after a clock step or a report that came late.
+    Math.abs(task.status.timestampMs - series.latestAtUnixMs) < seriesGapMs &&
     task.specVersion === series.specVersion &&
     task.status.container?.exitCode === series.exitCode &&
     task.status.failure === series.failure

@@ -42,3 +42,14 @@ test('exit code 0 is a crash only for a container that should always run', () =>
   assert.ok(!hasCrashed(crash(0, 0, { jobIteration: 0 })))
   assert.ok(!hasCrashed(crash(0, 0, { spec: { RestartPolicy: { Condition: 'on-failure' } } })))
 })
+
+test('crashes that are hours apart by the clock of their node are two series, whenever the leader hears of them', () => {
+  const reportedAt = (atMs: number, task: Task): Task => ({
+    ...task,
+    status: { ...task.status, applied: { by: 'leader', atMs } },
+  })
+  assert.deepEqual(summarize([reportedAt(1000, crash(0)), reportedAt(2000, crash(180))]), [
+    'at-0 × 1',
+    'at-180 × 1',
+  ])
+})
