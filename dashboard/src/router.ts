@@ -9,8 +9,17 @@ export interface Route {
 
 const base = '/ui'
 
+/** Returns a malformed part as it is. It names no object, so its page says that nothing was found. */
+function decodePart(part: string): string {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    return part
+  }
+}
+
 const read = (): Route => ({
-  parts: location.pathname.slice(base.length).split('/').filter(Boolean).map(decodeURIComponent),
+  parts: location.pathname.slice(base.length).split('/').filter(Boolean).map(decodePart),
   query: new URLSearchParams(location.search),
 })
 

@@ -35,12 +35,25 @@ export function findAnchor({ since, until, at = since }: LogSearch): string | un
   return since !== undefined && Date.parse(at) <= Date.parse(since) ? since : at
 }
 
-/** Converts a time to the value of an `<input type="datetime-local">`. Returns '' if it is invalid. */
-export function toLocalInput(time = ''): string {
-  const date = new Date(time)
-  if (Number.isNaN(date.getTime())) return ''
-  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+type Bound = 'since' | 'until'
+
+/** The form's "To" includes its second, but the API's `until` does not. */
+const boundOffsetsMs: Readonly<Record<Bound, number>> = { since: 0, until: 1000 }
+
+/** Formats Unix ms in UTC. Returns undefined unless the year has four digits, as RFC 3339 requires. */
+function tryFormatTime(ms: number): string | undefined {
+  const date = new Date(ms)
+  const year = date.getUTCFullYear()
+  return year >= 0 && year <= 9999 ? date.toISOString() : undefined
 }
 
-export const fromLocalInput = (value: string): string | undefined =>
-  value === '' ? undefined : new Date(value).toISOString()
+/** Converts a bound of the period to the value of an `<input type="datetime-local">`. Returns '' if it is invalid. */
+export function toLocalInput(bound: Bound, time = ''): string {
+  const ms = Date.parse(time) - boundOffsetsMs[bound]
+  return tryFormatTime(ms - new Date(ms).getTimezoneOffset() * 60_000)?.slice(0, 19) ?? ''
+}
+
+/** The reverse of `toLocalInput`. Returns undefined if the value is empty or invalid. */
+export function fromLocalInput(bound: Bound, value: string): string | undefined {
+  return tryFormatTime(Date.parse(value) + boundOffsetsMs[bound])
+}

@@ -64,11 +64,12 @@ function SearchForm({ search, onSubmit }: FormProps) {
       <input
         type="datetime-local"
         step={1}
+        min="1971-01-01T00:00"
         max="2200-01-01T00:00"
-        defaultValue={toLocalInput(search[name])}
+        defaultValue={toLocalInput(name, search[name])}
         // A new period replaces the moment that a link has chosen.
         onChange={({ currentTarget }) =>
-          setDraft({ ...draft, [name]: fromLocalInput(currentTarget.value), at: undefined })
+          setDraft({ ...draft, [name]: fromLocalInput(name, currentTarget.value), at: undefined })
         }
       />
     </label>

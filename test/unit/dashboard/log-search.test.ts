@@ -25,8 +25,17 @@ test('the page opens at its time, or at the nearest end of its period', () => {
 })
 
 test('a time survives the form', () => {
-  assert.equal(fromLocalInput(toLocalInput(three)), three)
-  assert.equal(toLocalInput('never'), '')
+  for (const bound of ['since', 'until'] as const)
+    assert.equal(fromLocalInput(bound, toLocalInput(bound, three)), three)
+})
+
+test('the same time in From and To selects that second', () => {
+  assert.equal(fromLocalInput('until', toLocalInput('since', three)), '2027-01-04T03:00:01.000Z')
+})
+
+test('a time that the API cannot take is left out', () => {
+  for (const value of ['', '20270-01-04T03:00']) assert.equal(fromLocalInput('since', value), undefined)
+  for (const time of ['never', '+275760-09-13T00:00:00Z']) assert.equal(toLocalInput('since', time), '')
 })
 
 test('a long line is shortened to the part around its match', () => {
