@@ -1,6 +1,7 @@
 import type { Run, Task } from '../api/types.js'
 import { formatDate, formatDuration } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
+import { LogEnd } from './last-lines.js'
 import { State } from './mark.js'
 import { TaskLogs } from './slots.js'
 import { Table, type Column } from './table.js'
@@ -32,9 +33,10 @@ const columns: readonly Column<Run>[] = [
   },
   {
     title: 'Result',
-    cell: ({ result, error }) => (
+    cell: ({ result, error, lastLines }) => (
       <>
         <State mark={marks[result]}>{result.replace('-', ' ')}</State> <small>{error}</small>
+        {lastLines && <LogEnd lines={lastLines} />}
       </>
     ),
   },

@@ -2,7 +2,7 @@
 
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
-import { Time, WholeNumber } from '../../wire/bounds.js'
+import { Lines, Time, WholeNumber } from '../../wire/bounds.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 import { Bytes, DataName, maxTransferMs, moveCopy } from '../../wire/calls/volume-calls.js'
 
@@ -29,6 +29,9 @@ export const maxSnapshots = 15_000
 
 /** A snapshot that restic has saved, but that nothing lists or restores until the `publish` call has verified it. */
 const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
+/** How much of a failed command's error output is kept. */
+export const keptErrorChars = 500
+const CommandFailure = Type.Object({ exitCode: WholeNumber, stderr: Lines(keptErrorChars) })
 /** A node runs one call per `job`. A new call cancels the earlier one, which may come from a leader that has died. */
 const task = { job: Text, repository }
 const dataCopy = {
@@ -82,8 +85,13 @@ export const backupCalls = {
   }),
   prepare: defineNodeCall({
     name: 'prepare-backup',
-    request: Type.Object({ containerId: Type.String({ pattern: '^\\w+$' }), command: Text }),
-    reply: Nothing,
+    request: Type.Object({
+      containerId: Type.String({ pattern: '^\\w+$' }),
+      command: Text,
+      /** Asks for a reply if the command fails. Without it, and on Skep 0.1.0, the call fails instead. */
+      repliesWithFailure: Type.Optional(Type.Boolean()),
+    }),
+    reply: Type.Union([Nothing, CommandFailure]),
     limits: long,
   }),
   save: defineNodeCall({

@@ -138,7 +138,9 @@ export const restrictedView = memoize((user: User, view: View): View => {
         ...job,
         ...(failure && { failure: { ...failure, error: hidden } }),
         ...(recentRuns && {
-          recentRuns: recentRuns.map((run) => (run.error === undefined ? run : { ...run, error: hidden })),
+          recentRuns: recentRuns.map(({ lastLines: _output, ...run }) =>
+            run.error === undefined ? run : { ...run, error: hidden },
+          ),
         }),
         // The reason why a node is unfit may mention another stack's task.
         ...(unfitNodes && {

@@ -12,9 +12,11 @@ interface RunHistory {
 const maxRecentRuns = 10
 const maxErrorLength = 500
 
+export const keepsRecentRuns = (view: ClusterView): boolean => clusterVersion(view) >= 2
+
 /** Returns the fields that add `run` to the history of a job. There are none until the cluster version allows them. */
 export function addRecentRun(view: ClusterView, { recentRuns = [] }: RunHistory, run: RecentRun): RunHistory {
-  if (clusterVersion(view) < 2) return {}
+  if (!keepsRecentRuns(view)) return {}
   const { error = '' } = run
   const brief = error.length > maxErrorLength ? { ...run, error: `${error.slice(0, maxErrorLength)}…` } : run
   return { recentRuns: [brief, ...recentRuns].slice(0, maxRecentRuns) }

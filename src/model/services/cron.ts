@@ -80,6 +80,8 @@ export interface RecentRun {
   readonly exitCode?: number
   /** Why the run did not succeed. */
   readonly error?: string
+  /** For a backup, the end of the error output of `skep.backup.before`. Only administrators may see it. */
+  readonly lastLines?: readonly string[]
 }
 
 /**

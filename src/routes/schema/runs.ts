@@ -1,5 +1,5 @@
 import { runResults } from '../../model/services/cron.js'
-import { int64, text, type Spec } from '../../model/spec/schema.js'
+import { int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { openEnum, optional, responseStruct, time } from './response.js'
 
 export const RunSchema = responseStruct(
@@ -14,6 +14,12 @@ export const RunSchema = responseStruct(
     iteration: optional(int64('For a cron job, number of the run, and `JobIteration` of its tasks.')),
     exitCode: optional(int64('For a cron job, 0 or the exit code of the container that failed.')),
     error: optional(text('Why the run did not succeed. For a backup, only administrators see the reason.')),
+    lastLines: optional(
+      list(
+        text('A line, without control characters.'),
+        'For a backup whose `skep.backup.before` has failed, the end of its error output. Only for administrators.',
+      ),
+    ),
   },
   'A recent run of a cron job or of a backup.',
 )

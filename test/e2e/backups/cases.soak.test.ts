@@ -96,8 +96,9 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     )
     assert.match(
       await lab.run('skep backup now db', 1),
-      /skep.backup.before ended with code 3: see skepd's log/,
+      /skep.backup.before ended with code 3: see its output with 'skep backup history'/,
     )
+    assert.match(await lab.run('skep backup history db'), /^ {2}\| no dump$/m)
     await lab.inTask('db', 'rm -r /d/*')
     await lab.run('docker service update -d --label-rm skep.backup.before db')
     await lab.run('skep backup now db', 1)

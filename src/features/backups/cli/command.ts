@@ -7,7 +7,7 @@ import { parseServiceName } from '../../../model/volumes/local-volumes.js'
 import { formatBytes } from '../../../model/text/units.js'
 import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../routes/call.js'
-import { formatAge } from '../../../cli/times.js'
+import { formatAge, timeText } from '../../../cli/times.js'
 import { formatOption, hostOption, printAs } from '../../../cli/flags.js'
 import { formatRunCells, runHeadings } from '../../../cli/run-text.js'
 import { formatTable } from '../../../cli/table.js'
@@ -151,7 +151,13 @@ backupCommand
     }
     const all = backups.flatMap(({ name, runs = [] }) => runs.map((run) => ({ name, ...run })))
     const rows = all.map((run) => [run.name, ...formatRunCells(run)])
-    print(all, formatTable([['WHAT', ...runHeadings], ...rows]))
+    const lines = [...formatTable([['WHAT', ...runHeadings], ...rows])]
+    for (const { name, startedAt, lastLines } of all) {
+      if (lastLines === undefined) continue
+      lines.push('', `The output of skep.backup.before in ${name} at ${timeText(startedAt)}:`)
+      lines.push(...lastLines.map((line) => `  | ${line}`))
+    }
+    print(all, lines)
   })
 
 backupCommand

@@ -5,11 +5,13 @@ import { sleep } from '../../../env/env.js'
 import { listTasksUsing } from '../../../manager/data/copies.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { listImagesToSave } from '../../../manager/policy/local-images.js'
+import { keepsRecentRuns } from '../../../manager/policy/recent-runs.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { describeDifference } from '../../../model/volumes/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
+import { printableLines } from '../../../model/text/printable.js'
 import {
   parseServiceName,
   replicaName,
@@ -81,6 +83,8 @@ export function releaseLocks(tx: Tx, jobId: string): void {
 export class BackupAttempt {
   /** Whether this attempt has stopped or paused tasks. */
   hasStopped = false
+  /** The end of the error output of `skep.backup.before`, if that has failed. It may hold secrets. */
+  lastLines: readonly string[] | undefined
   readonly #context: BackupContext
   readonly #plan: BackupPlan
   readonly #nodeId: string
@@ -219,9 +223,18 @@ export class BackupAttempt {
       throw new Error(
         `${plan.id} does not run, so skep.backup.before cannot save its latest writes: start it first`,
       )
-    await this.#within(beforeTimeoutMs, 'the command of skep.backup.before took too long', (signal) =>
-      this.#callee.call(backupCalls.prepare, { containerId, command }, { signal }),
+    const repliesWithFailure = keepsRecentRuns(this.#context.store.view)
+    const failure = await this.#within(
+      beforeTimeoutMs,
+      'the command of skep.backup.before took too long',
+      (signal) =>
+        this.#callee.call(backupCalls.prepare, { containerId, command, repliesWithFailure }, { signal }),
     )
+    if (failure === null) return
+    const failed = `the command of skep.backup.before ended with code ${failure.exitCode}`
+    if (failure.stderr === '') throw new Error(`${failed}, and printed no error`)
+    this.lastLines = printableLines(failure.stderr).split('\n')
+    throw new Error(`${failed}: see its output with 'skep backup history'`)
   }
 
   /**

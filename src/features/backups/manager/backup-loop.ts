@@ -121,7 +121,7 @@ export function createBackupLoop(
         // A retry could stop the service again and again, so the job then waits for its schedule.
         await write((tx) => {
           endRun(tx, id, { failure: buildFailure(tx, id, errorText(error), !attempt.hasStopped) })
-          recordRun(tx, id, startedAtMs, errorText(error))
+          recordRun(tx, id, startedAtMs, errorText(error), attempt.lastLines)
           // Request a repository check. Otherwise the next successful backup would hide that earlier ones are damaged.
           const check = checkPlan(plan.repository)
           if (hasLostPacks(error) && tx.backups.get(check.id)?.failure === undefined) requestBackup(tx, check)
@@ -299,10 +299,16 @@ function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {
 }
 
 /** Adds an attempt that ends now to the job's history. It has succeeded unless it has an `error`. */
-function recordRun(tx: Tx, id: string, startedAtMs: number, error: string | undefined): void {
+function recordRun(
+  tx: Tx,
+  id: string,
+  startedAtMs: number,
+  error: string | undefined,
+  lastLines?: readonly string[],
+): void {
   const outcome =
     error === undefined ? { result: 'succeeded' as const } : { result: 'failed' as const, error }
-  const run = { startedAtMs, endedAtMs: tx.nowMs, ...outcome }
+  const run = { startedAtMs, endedAtMs: tx.nowMs, ...outcome, ...(lastLines && { lastLines }) }
   tx.update('backups', id, addRecentRun(tx, tx.backups.get(id) ?? {}, run))
 }
 

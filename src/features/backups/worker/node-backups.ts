@@ -11,7 +11,7 @@ import type { PartHost } from '../../../worker/agent/part.js'
 import { EngineApi } from '../../../worker/engine/api.js'
 import type { EngineMount } from '../../../worker/engine/types.js'
 import type { NodeVolumes } from '../../../worker/transfer/volumes/node-volumes.js'
-import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
+import { backupCalls, keptErrorChars, type BackupArgs, type Repository } from '../calls.js'
 import { execInContainer } from '../../../worker/engine/exec.js'
 import { resticContainers, type ResticNeeds, type ResticSandbox } from './container.js'
 import type { Pauses } from './pauses.js'
@@ -20,7 +20,6 @@ import { isMissingRepository, Restic } from './restic.js'
 /** The directories of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
 const swarmParts = ['state', 'images/blobs', 'images/index'] as const
 const archiveName = 'state/swarm.backup'
-const loggedErrorChars = 500
 /**
  * The time limit for testing a target. A firewall that drops packets would otherwise keep the user waiting for minutes.
  */
@@ -168,15 +167,16 @@ export class NodeBackups {
     )
   }
 
-  /** Runs the command of `skep.backup.before`. Its output may hold secrets, so it stays on this node. */
-  async #prepare({ containerId, command }: BackupArgs<'prepare'>, signal: AbortSignal): Promise<null> {
+  /** Runs the command of `skep.backup.before`. Its output may hold secrets, so no error text quotes it. */
+  async #prepare({ containerId, command, repliesWithFailure }: BackupArgs<'prepare'>, signal: AbortSignal) {
     let errors = ''
-    const onError = (text: string) => (errors = (errors + text).slice(-loggedErrorChars))
+    const onError = (text: string) => (errors = (errors + text).slice(-keptErrorChars))
     const api = new EngineApi(this.#host.engine)
     const Cmd = ['sh', '-c', command]
     const exitCode = await execInContainer(this.#env, api, containerId, { Cmd }, { signal, onError })
     if (exitCode === 0) return null
     this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')
+    if (repliesWithFailure === true) return { exitCode, stderr: errors.trim() }
     throw wrongState(
       `the command of skep.backup.before ended with code ${exitCode}: see skepd's log on its node`,
     )

@@ -19,7 +19,7 @@ const newEngine = () =>
   new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
 const respond = <T>(body: T) => Promise.resolve({ status: 200, headers: {}, body })
 
-test("the errors of skep.backup.before go to the node's log, and not to the leader", async (t) => {
+test("the errors of skep.backup.before go to the node's log, and into no error text", async (t) => {
   const engine = newEngine()
   const stderr = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, 6]), Buffer.from('secret')])
   t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
@@ -36,6 +36,10 @@ test("the errors of skep.backup.before go to the node's log, and not to the lead
     message: /ended with code 3: see skepd's log on its node$/,
   })
   assert.deepEqual(warn.mock.calls[0]?.arguments[0], { containerId: 'db', stderr: 'secret' })
+  assert.deepEqual(
+    await node.call(backupCalls.prepare, { containerId: 'db', command: 'dump', repliesWithFailure: true }),
+    { exitCode: 3, stderr: 'secret' },
+  )
 })
 
 test('a command that floods its output must wait', async (t) => {

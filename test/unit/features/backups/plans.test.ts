@@ -262,7 +262,9 @@ test("a deployer sees only its stack's backups, and nothing of the target", asyn
     await create(`${stack}_db`, [`${stack}_data`])
     await place(`${stack}_db.1`, 'a', [`${stack}_data`])
   }
-  const recentRuns = [{ result: 'failed', startedAtMs: 0, error: 'secret-bucket is full' }] as const
+  const recentRuns = [
+    { result: 'failed', startedAtMs: 0, error: 'secret-bucket is full', lastLines: ['secret-password'] },
+  ] as const
   await store.update((tx) => tx.update('backups', 'shop_db.1', { recentRuns }))
   const meta = { id: 'ci', version: 1, createdAtMs: 0, updatedAtMs: 0 }
   const seen = restrictedView(
