@@ -3,7 +3,7 @@
 
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
-import type { Files, IoEnv } from '../env/io.js'
+import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { Node } from '../model/objects.js'
 import type { Traffic } from '../model/services/sites.js'
@@ -55,10 +55,12 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
 }
 
-/** Where a feature keeps a manager's own files. A demotion deletes them, and backups leave them out. */
+/** A manager's own files, which its data key encrypts. A demotion deletes them, and backups leave them out. */
 export interface ManagerDisk {
-  readonly files: Files
-  readonly directory: string
+  /** @returns undefined if the file does not exist. @throws {SealError} if it is damaged. */
+  read(name: string): string | undefined
+  /** Replaces a file atomically. */
+  write(name: string, content: string): Promise<void>
 }
 
 export interface SiteTraffic {

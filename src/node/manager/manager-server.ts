@@ -128,8 +128,7 @@ export class ManagerServer {
       if (raftStore.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
       started = new ManagerServer(manager, raftStore, { server, leader, tunnels, getCallee, state, listen })
-      const disk = { files: env.files, directory: directory.managerFiles }
-      started.#stopObservers = parts.flatMap((part) => part.observe?.(manager, disk) ?? [])
+      started.#stopObservers = parts.flatMap((part) => part.observe?.(manager, raftStore.files) ?? [])
       return started
     } catch (error) {
       await server.close()

@@ -26,6 +26,7 @@ import { databaseFailure } from '../membership/damage.js'
 import { DataKeyRotation, createDataSealer } from './data-key-rotation.js'
 import { openManagerDatabase, type ManagerDatabase } from './manager-database.js'
 import { dialMember } from './raft-dial.js'
+import { SealedFiles } from './sealed-files.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
 
 export interface RaftStoreOptions {
@@ -49,6 +50,7 @@ interface Parts {
   readonly raft: RaftDriver
   readonly transport: PeerTransport
   readonly events: EventLog
+  readonly files: SealedFiles
   readonly db: Database
   readonly persistence: ObjectPersistence
   readonly keyRotation: DataKeyRotation
@@ -63,6 +65,7 @@ export class RaftStore {
   readonly raft: RaftDriver
   readonly transport: PeerTransport
   readonly events: EventLog
+  readonly files: SealedFiles
   readonly keyRotation: DataKeyRotation
   readonly #env: IoEnv
   readonly #db: Database
@@ -74,6 +77,7 @@ export class RaftStore {
     this.raft = parts.raft
     this.transport = parts.transport
     this.events = parts.events
+    this.files = parts.files
     this.#db = parts.db
     this.#persistence = parts.persistence
     this.keyRotation = parts.keyRotation
@@ -227,8 +231,9 @@ async function openParts(
   }
   const raft = await RaftDriver.start(env, options, state.newCluster === true ? undefined : logState)
   log.raft = raft
-  const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence])
-  return { store, raft, transport, events, db, persistence, keyRotation }
+  const files = new SealedFiles(env.files, dirname(db.path), sealer)
+  const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence, files])
+  return { store, raft, transport, events, files, db, persistence, keyRotation }
 }
 
 function createSealer({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {

@@ -20,6 +20,12 @@ test('with autolock every manager asks for the key when it starts', { skip: need
     )
 
   await one.docker.ok('service create --detach --name web --replicas 2 busybox sleep 1000000')
+  // A manager that stops saves the marks of its history.
+  await three.skepd.restart()
+  await isBack('node-3')
+  const readMarks = () =>
+    Buffer.from(readFileSync(join(three.skepd.dataRoot, 'swarm/raft/marks.sealed'), 'utf8'), 'base64')
+  assert.deepEqual([readMarks()[0], readMarks().includes('web was created')], [1, false])
   assert.deepEqual(sealingKeys(one), [1])
   await one.docker.ok('swarm update --autolock=true')
   const first = await key()
@@ -32,6 +38,7 @@ test('with autolock every manager asks for the key when it starts', { skip: need
       return isLocked && sealingKeys(node).join() === '2'
     })
   }
+  assert.equal(readMarks()[0], 2)
   // Each manager rewrites its key file in the background.
   await eventually('node-2 to be locked', async () => {
     await two.skepd.restart()

@@ -37,8 +37,9 @@ test(
     )
     const full = await restartAndMeasure()
     assert.equal(full.history.services.length, 100)
+    assert.ok(full.history.marks.some(({ kind }) => kind === 'crash'))
 
-    const paths = ['usage', 'raft/marks.json'].map((path) => join(skepd.dataRoot, 'swarm', path))
+    const paths = ['usage', 'raft/marks.sealed'].map((path) => join(skepd.dataRoot, 'swarm', path))
     const sizes = execFileSync('du', ['--total', '--block-size=1', ...paths], { encoding: 'utf8' })
     const diskMb = Number(/(\d+)\s+total/.exec(sizes)?.[1]) / 1e6
     const memoryMb = (full.bytes - young.bytes) / 1e6

@@ -1,5 +1,7 @@
-import { writeFileSync } from 'node:fs'
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseKeyFile } from '../../../src/ca/index.js'
 import { maxMarks } from '../../../src/features/usage/calls.js'
 import {
   blockSteps,
@@ -10,6 +12,8 @@ import {
 } from '../../../src/features/usage/history.js'
 import { buildMark } from '../../../src/features/usage/manager/find-marks.js'
 import { HistoryFiles } from '../../../src/features/usage/worker/history-files.js'
+import { createDataSealer } from '../../../src/node/raft-store/data-key-rotation.js'
+import { SealedFiles } from '../../../src/node/raft-store/sealed-files.js'
 import { realEnv } from '../../lib/cluster/real-env.js'
 
 /** Gives a stopped manager a history in which each step and each place for a mark is taken. Each service is a site. */
@@ -40,5 +44,12 @@ export async function writeFullWeek(dataRoot: string, serviceIds: readonly strin
       services: [{ id, name: id }],
     })
   })
-  writeFileSync(join(dataRoot, 'swarm/raft/marks.json'), JSON.stringify({ index: 0, marks: marks.reverse() }))
+  const keys = parseKeyFile(
+    readFileSync(join(dataRoot, 'swarm/certificates/swarm-node.key'), 'utf8'),
+    undefined,
+  )
+  assert.ok('key' in keys && keys.dataKey !== undefined)
+  const sealer = createDataSealer(keys.dataKey, keys.pendingDataKey)
+  const disk = new SealedFiles(realEnv.files, join(dataRoot, 'swarm/raft'), sealer)
+  await disk.write('marks', JSON.stringify({ index: 0, marks: marks.reverse() }))
 }

@@ -1,6 +1,4 @@
-import { join } from 'node:path'
 import { Type } from 'typebox'
-import { replaceFile } from '../../../env/io.js'
 import { inSlices } from '../../../env/turns.js'
 import type { ManagerContext, ManagerDisk, ManagerPart } from '../../../manager/part.js'
 import { buildLeaderFacts, type ProblemFacts } from '../../../manager/problems/problem.js'
@@ -21,6 +19,7 @@ const pauseFactor = 200
 /** How often the file is written if the only news is that a problem still exists. */
 const lazySaveMs = 600_000
 
+const fileName = 'marks'
 const fileShape = new Shape(
   Type.Object({
     /** The index of the last commit that the marks include. */
@@ -54,7 +53,6 @@ export class MarkRecorder {
   readonly log: MarkLog
   readonly #manager: Manager
   readonly #disk: ManagerDisk
-  readonly #path: string
   readonly #stopped = new AbortController()
   readonly #unwatch: () => void
   #cancelTimer: () => void
@@ -70,7 +68,6 @@ export class MarkRecorder {
   constructor(manager: Manager, disk: ManagerDisk) {
     this.#manager = manager
     this.#disk = disk
-    this.#path = join(disk.directory, 'marks.json')
     const saved = this.#load()
     this.log = new MarkLog(saved?.marks)
     this.#index = saved?.index ?? 0
@@ -93,7 +90,7 @@ export class MarkRecorder {
 
   #load() {
     try {
-      return fileShape.parse(this.#disk.files.read(this.#path))
+      return fileShape.parse(this.#disk.read(fileName))
     } catch (error) {
       this.#warn(error)
       return undefined
@@ -193,7 +190,7 @@ export class MarkRecorder {
     this.#saveAtMs = Infinity
     try {
       const content = JSON.stringify({ index: this.#index, marks: this.log.all })
-      await replaceFile(this.#disk.files, this.#path, content, 0o600)
+      await this.#disk.write(fileName, content)
       this.#hasWarned = false
     } catch (error) {
       this.#saveWithin(0)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
+import { Sealer } from '../../../../src/env/db/index.js'
 import { marksCall, maxMarks, type Mark } from '../../../../src/features/usage/calls.js'
 import { buildMark } from '../../../../src/features/usage/manager/find-marks.js'
 import {
@@ -15,6 +16,7 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
+import { SealedFiles } from '../../../../src/node/raft-store/sealed-files.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { calleeServing } from '../../../lib/fakes/calls.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -48,7 +50,7 @@ async function setUp(part: ManagerPart = {}) {
     readBarrier: () =>
       swarm.hasLeader ? Promise.resolve() : Promise.reject(new SwarmError('Unknown', 'no leader')),
   }
-  const disk = { files: memoryFiles(), directory: '/raft' }
+  const disk = new SealedFiles(memoryFiles(), '/raft', Sealer.of(Buffer.alloc(32)))
   const start = () => new MarkRecorder(manager, disk)
   let tasks = 0
   async function endTask(state: TaskState, exitCode: number, desiredState: TaskState = TaskState.Running) {
