@@ -38,3 +38,12 @@ export async function* searchLogs(
     }
   }
 }
+
+/** Whether a service has a log that begins before a time. Also true if a node cannot tell. */
+export async function hasLogsBefore(service: string, until: string): Promise<boolean> {
+  const messages = searchLogs({ service, until }, { order: 'oldest', limit: 1 }, new AbortController().signal)
+  for await (const { lines = [], warning } of messages) {
+    if (lines.length > 0 || warning !== undefined) return true
+  }
+  return false
+}

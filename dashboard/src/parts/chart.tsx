@@ -55,9 +55,16 @@ interface ChartProps {
   readonly onPick?: (atMs: number) => void
 }
 
+const markNames = new Map([
+  ['crash', ['crash', 'crashes']],
+  ['errors', ['burst of errors', 'bursts of errors']],
+  ['restart', ['node restart', 'node restarts']],
+  ['leader', ['change of leader', 'changes of leader']],
+])
+
 function countMarks(kind: string, number: number): string {
-  const plural = kind === 'crash' ? 'crashes' : `${kind}s`
-  return `${formatNumber(number)} ${number === 1 ? kind : plural}`
+  const [singular, plural] = markNames.get(kind) ?? [kind, `${kind}s`]
+  return `${formatNumber(number)} ${number === 1 ? singular : plural}`
 }
 
 /** Shows values over time. Pointing at a moment shows its value. */

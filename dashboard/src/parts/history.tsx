@@ -1,8 +1,10 @@
 import { signal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { now } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
+import { hasLogsBefore } from '../api/log-search.js'
 import type { Resources, ResourceUsage, UsageHistory, UsageMark } from '../api/usage.js'
 import { usePolled } from '../api/use.js'
 import { formatBytes, formatClock, formatCpus, formatDuration, formatNumber } from '../model/format.js'
@@ -102,7 +104,7 @@ const findLast = (values: readonly (number | null)[]) =>
 
 function Charts({ scope, current, history }: HistoryProps & { readonly history: UsageHistory }) {
   const { nanoCpus, memoryBytes, diskBytes, requests, errors, marks } = history
-  const [notice, setNotice] = useState('')
+  const [notice, setNotice] = useState<ComponentChildren>('')
   const stepMs = history.stepSeconds * 1000
 
   /** Opens the logs of the page's service or stack, or else of the service with the highest `figure` at that time. */
@@ -110,10 +112,14 @@ function Charts({ scope, current, history }: HistoryProps & { readonly history: 
     const { service, stack } = scope
     if (service !== undefined) return navigate(logsHref({ service, at }))
     if (stack !== undefined) return navigate(logsHref({ stack, at }))
-    const { services } = await fetchHistory(scope, at - stepMs / 2, at + stepMs / 2)
-    const [first] = services.toSorted((a, b) => b[figure] - a[figure] || b.requests - a.requests)
+    const untilMs = at + stepMs / 2
+    const { services } = await fetchHistory(scope, untilMs - stepMs, untilMs)
+    const ranked = services.toSorted((a, b) => b[figure] - a[figure] || b.requests - a.requests)
+    const [first] = ranked
     if (first === undefined) return setNotice(`No service ran at ${formatClock(at)}.`)
-    return navigate(logsHref({ service: first.serviceName, at }))
+    if (await hasLogsBefore(first.serviceId, toTime(untilMs)))
+      return navigate(logsHref({ service: first.serviceName, at }))
+    return setNotice(<NoLogs ranked={ranked} at={at} />)
   }
 
   const common = { startMs: Date.parse(history.start), stepMs, marks }
@@ -178,10 +184,28 @@ function Charts({ scope, current, history }: HistoryProps & { readonly history: 
   )
 }
 
+/** Names the busiest service, which has no log, and offers the logs of the next ones. */
+function NoLogs({ ranked, at }: { readonly ranked: readonly ServicePeaks[]; readonly at: number }) {
+  const [first, ...others] = ranked.slice(0, 4)
+  return (
+    <>
+      {first?.serviceName} was the busiest service at {formatClock(at)}, but it has no log of that time.
+      {others.map(({ serviceName }) => (
+        <span key={serviceName}>
+          {' · '}
+          <a href={logsHref({ service: serviceName, at })}>Logs of {serviceName}</a>
+        </span>
+      ))}
+    </>
+  )
+}
+
 const icons: Readonly<Record<UsageMark['kind'], Mark>> = {
   deployment: 'busy',
   crash: 'fail',
+  errors: 'fail',
   restart: 'back',
+  leader: 'back',
   problem: 'wait',
 }
 
@@ -192,7 +216,8 @@ function describeLength({ at, until, ongoing, count }: UsageMark): string {
 }
 
 /** Returns the links of a mark, to the objects that still exist. */
-function MarkLinks({ at, serviceId = '', stackName, nodeId = '' }: UsageMark) {
+function MarkLinks({ at, problemKind, serviceId = '', stackName, nodeId = '' }: UsageMark) {
+  if (problemKind === 'backup') return <a href="/ui/backups">Backups</a>
   if (tables.service.value.has(serviceId)) {
     return (
       <>

@@ -49,6 +49,10 @@ export type Metric = keyof NodeHistory['series']
 
 /** The most steps that a graph has. */
 export const maxSteps = 360
+/** The longest step of a graph. It fits the whole history into one. */
+export const coarsestStepMs = 3600_000
+/** How many bursts of errors a node reports. */
+export const maxBursts = 200
 /** How many of its starts a node remembers. */
 export const maxStarts = 100
 
@@ -57,10 +61,20 @@ const Steps = Type.Array(Type.Union([Amount, Type.Null()]), { maxItems: maxSteps
 export const StartSchema = Type.Object({ atMs: Time, isReboot: Type.Boolean() })
 export type Start = Spec<typeof StartSchema>
 
+/** A time in which many requests to a site have failed. */
+const BurstSchema = Type.Object({
+  serviceId: Id,
+  startMs: Time,
+  endMs: Time,
+  requests: Amount,
+  errors: Amount,
+})
+export type Burst = Spec<typeof BurstSchema>
+
 const HistoryRequestSchema = Type.Object({
   range: Type.Object({
     startMs: Time,
-    stepMs: Type.Integer({ minimum: usageStepMs }),
+    stepMs: Type.Integer({ minimum: usageStepMs, maximum: coarsestStepMs }),
     steps: Type.Integer({ minimum: 0, maximum: maxSteps }),
   }),
   /** The manager's clock. All times of the request and the reply are by this clock, even if the node's differs. */
@@ -84,6 +98,7 @@ const NodeHistorySchema = Type.Object({
     Type.Object({ id: Id, peakNanoCpus: Amount, peakMemoryBytes: Amount, requests: Amount, errors: Amount }),
   ),
   starts: Type.Array(StartSchema, { maxItems: maxStarts }),
+  bursts: Type.Array(BurstSchema, { maxItems: maxBursts }),
 })
 export type NodeHistory = Spec<typeof NodeHistorySchema>
 
@@ -100,7 +115,7 @@ export const maxMarks = 2000
 
 /** Something that has happened, as a manager has recorded it. All times are Unix ms. */
 export const MarkSchema = Type.Object({
-  kind: Type.Enum(['deployment', 'crash', 'problem']),
+  kind: Type.Enum(['deployment', 'crash', 'problem', 'leader']),
   /** Names what has happened. It is the same on every manager, and for each repetition. */
   key: Type.String(),
   /** The first and the last of a series of crashes, or when a problem was first and last seen. */
@@ -112,6 +127,7 @@ export const MarkSchema = Type.Object({
   text: Type.String(),
   /** The text for viewers and deployers. Without it, they do not see the mark. */
   restrictedText: Type.Optional(Type.String()),
+  problemKind: Type.Optional(Type.String()),
   stack: Type.Optional(Type.String()),
   /** Empty if the mark is about a whole stack, a node or the swarm. The service that is to blame comes first. */
   services: Type.Array(Type.Object({ id: Type.String(), name: Type.String() })),

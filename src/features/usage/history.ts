@@ -17,6 +17,10 @@ type Tier = (typeof tiers)[number]
 /** Returns how far back a tier reaches for certain. Its newest block may be almost empty. */
 export const getReachMs = ({ stepMs, blocks }: Tier): number => (blocks - 1) * blockSteps * stepMs
 
+/** Returns the tier from which steps of this length are read. */
+export const findTier = (stepMs: number): Tier =>
+  tiers.findLast((tier) => stepMs % tier.stepMs === 0) ?? tiers[0]
+
 /** Bounds the size of the history. A service needs two series, and a site two more. A full block takes no new ones. */
 export const maxSeries = 2000
 
@@ -116,7 +120,7 @@ export class SampleHistory {
   }
 
   #readSeries(key: string, range: Range, isPeak: boolean): (number | undefined)[] {
-    const { stepMs } = tiers.findLast((tier) => range.stepMs % tier.stepMs === 0) ?? tiers[0]
+    const { stepMs } = findTier(range.stepMs)
     const result = Array.from<number | undefined>({ length: range.steps })
     for (const { number, series } of this.#getBlocks(stepMs).values()) {
       const startMs = number * blockSteps * stepMs

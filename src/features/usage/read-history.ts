@@ -1,6 +1,15 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
-import { usageStepMs, type HistoryRequest, type Metric, type NodeHistory, type Start } from './calls.js'
+import { findBursts } from './bursts.js'
+import {
+  maxBursts,
+  usageStepMs,
+  type Burst,
+  type HistoryRequest,
+  type Metric,
+  type NodeHistory,
+  type Start,
+} from './calls.js'
 import { wholeNode, type SampleHistory } from './history.js'
 
 type Steps = readonly (number | null)[]
@@ -37,6 +46,7 @@ export async function readHistory(
     errors: zeros,
   }
   const services: NodeHistory['services'][number][] = []
+  const bursts: Burst[] = []
   await inSlices(env, serviceIds, (id) => {
     if (!history.has(id)) return
     const add = (metric: Metric) => {
@@ -51,10 +61,21 @@ export async function readHistory(
       errors: addUp(add('errors')),
     }
     if (Object.values(used).some((amount) => amount > 0)) services.push({ id, ...used })
+    if (used.errors > 0) bursts.push(...findBursts(history, id, range))
   })
   if (isWholeNode) {
     for (const metric of ['nanoCpus', 'memoryBytes', 'diskBytes'] as const)
       series[metric] = history.read(wholeNode, metric, range)
   }
-  return { series, services, starts: starts.map((start) => ({ ...start, atMs: start.atMs - leadMs })) }
+  const largestBursts = bursts.sort((a, b) => b.errors - a.errors).slice(0, maxBursts)
+  return {
+    series,
+    services,
+    starts: starts.map((start) => ({ ...start, atMs: start.atMs - leadMs })),
+    bursts: largestBursts.map((burst) => ({
+      ...burst,
+      startMs: burst.startMs - leadMs,
+      endMs: burst.endMs - leadMs,
+    })),
+  }
 }

@@ -135,14 +135,17 @@ const UsageMarkSchema = responseStruct(
   'UsageMark',
   {
     kind: openEnum(
-      ['deployment', 'crash', 'restart', 'problem'],
-      'A `deployment` of a stack or a change of a service, a `crash` of a task, a `restart` of a host or its daemon, or a `problem` of the status.',
+      ['deployment', 'crash', 'errors', 'restart', 'leader', 'problem'],
+      'A `deployment` of a stack or a change of a service, a `crash` of a task, a burst of `errors` for a site’s visitors, a `restart` of a host or its daemon, a new `leader`, or a `problem` of the status.',
     ),
     at: time('When it happened or began. That may be before `start`.'),
-    until: optional(time('The last crash of a series, or when a problem that is over was last seen.')),
+    until: optional(
+      time('The last crash of a series, the end of a burst, or when a problem that is over was last seen.'),
+    ),
     ongoing: flag('The problem still exists.'),
     count: int64('The number of crashes in a series. 1 for the other kinds.'),
     text: text('What happened, for people. For a series, it describes the first crash.'),
+    problemKind: optional(text('For a problem, its `kind` in the status.')),
     stackName: optional(text('The stack that it concerns.')),
     serviceId: optional(text('The service that it concerns. It may no longer exist.')),
     serviceName: optional(text('Name of that service.')),

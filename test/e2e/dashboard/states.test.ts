@@ -1,11 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BackupState } from '../../../src/routes/schema/backups.js'
+import type { UsageHistory } from '../../../src/routes/schema/usage.js'
 import { TestBrowser } from '../../lib/clients/browser.js'
 import { startUi } from '../../lib/clients/ui-process.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
+
+const emptyHistory: UsageHistory = {
+  start: '2027-01-08T03:00:00Z',
+  stepSeconds: 60,
+  nanoCpus: [],
+  memoryBytes: [],
+  diskBytes: [],
+  requests: [],
+  errors: [],
+  services: [],
+  marks: [],
+  warnings: [],
+}
 
 test('the dashboard claims only what it knows', { skip: needs('cli', 'chromium') }, async (t) => {
   const cluster = await TestCluster.start(3)
@@ -100,15 +114,42 @@ test('the dashboard claims only what it knows', { skip: needs('cli', 'chromium')
       doneBytes: 0,
       totalBytes: 0,
       problem: '',
-      runs: [{ result: 'failed', startedAt, endedAt, error: 'the bucket is full' }],
+      runs: [{ result: 'failed', startedAt, endedAt, error: 'the bucket is full', lastLines: ['no space'] }],
     }
     const json = { target: '/backups', backups: [backup, { ...backup, name: '(swarm)', volumes: [] }] }
     await page.route('**/skep/v1/backups', (route) => route.fulfill({ json }))
     for (const name of ['(swarm)', 'shop_db.1']) {
       await open('/backups')
       await page.getByRole('link', { name }).click()
-      await shows(/Recent runs.*41 s.*failed the bucket is full/)
+      await shows(/Recent runs.*41 s.*failed the bucket is full.*no space/)
     }
+    await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  await t.test('a malformed address or time throws no error', async () => {
+    for (const page of ['backups', 'stacks', 'services', 'nodes', 'networks']) {
+      await open(`/${page}/%E0%A4`)
+      await shows(/%E0%A4|no such|does not exist/i)
+    }
+    await open('/logs?stack=shop&at=never&since=%2B275760-09-13T00:00:00Z')
+    await shows(/since.* must be a time/)
+    await page.getByLabel('From').fill('20270-01-04T03:00')
+    assert.deepEqual(
+      browser.errors.filter((error) => !error.includes('status of 4')),
+      [],
+    )
+  })
+
+  await t.test('a click on a graph does not open the logs of a service that has none', async () => {
+    const used = { peakNanoCpus: 1, peakMemoryBytes: 1, requests: 0, errors: 0 }
+    const services = ['proxy', 'web'].map((name) => ({ serviceId: name, serviceName: name, ...used }))
+    await page.route('**/skep/v1/usage/history?*', async (route) =>
+      route.fulfill({ json: { ...emptyHistory, nanoCpus: [1], services } }),
+    )
+    await page.route('**/skep/v1/logs?*', (route) => route.fulfill({ body: '{"end":"complete"}\n' }))
+    await open('/history')
+    await page.locator('.chart', { hasText: 'CPUs' }).locator('.plot').click()
+    await shows(/proxy was the busiest service at .*, but it has no log of that time. · Logs of web/)
     await page.unrouteAll({ behavior: 'wait' })
   })
 

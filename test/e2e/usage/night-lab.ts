@@ -59,7 +59,7 @@ function defineStacks(plan: Night) {
     'skep.backup': everyDayAt(plan.backup),
     'skep.backup.mode': 'live',
     'skep.backup.paths': 'all',
-    'skep.backup.before': '[ ! -e /tmp/locked ]',
+    'skep.backup.before': `[ ! -e /tmp/locked ] || { echo 'dump: table "orders" is locked' >&2; exit 1; }`,
   }
   const report = "echo 'INFO reading orders'; echo 'FATAL column \"vat_rate\" does not exist' >&2; exit 3"
   return {

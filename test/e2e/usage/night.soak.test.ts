@@ -39,10 +39,12 @@ test('the morning after a night with five troubles', { skip }, async (t) => {
 
   await t.test('each manager knows the time and the cause of each trouble, and names it once', async () => {
     const expected = [
+      [night.burst, /^150 of \d+ requests to shop_web failed$/],
       [night.kill, /^shop_worker exited with code 137 on node-2: out of memory \(limit 48 MiB\)$/],
       [night.cron, /^shop_report exited with code 3 on node-3$/],
       [night.backup, /the backup of shop_db\.1 failed: .*skep\.backup\.before ended with code 1/],
       [night.reboot, /^node node-1 rebooted$/],
+      [night.reboot, /^node-[23] took over as the leader from node-1, which had stopped responding$/],
     ] as const
     for (const node of lab.cluster.nodes) {
       const { marks, warnings } = (
@@ -91,7 +93,7 @@ test('the morning after a night with five troubles', { skip }, async (t) => {
     await page.getByRole('link', { name: 'History', exact: true }).click()
     await page
       .getByRole('list', { name: 'Events' })
-      .filter({ hasText: /rebooted.*backup of shop_db.*code 3.*out of memory/ })
+      .filter({ hasText: /rebooted.*leader.*backup of shop_db.*code 3.*out of memory.*requests/ })
       .waitFor()
     assert.deepEqual(await browser.review('build/dashboard/Night'), [])
 
@@ -101,6 +103,11 @@ test('the morning after a night with five troubles', { skip }, async (t) => {
     await plot.click({ position: { x: share * width, y: 50 } })
     await eventually('the page of logs', () => page.url().includes('/ui/logs?service=shop_web&'))
     await page.getByText('the payment gateway refused our certificate').first().waitFor()
+
+    await page.goBack()
+    await page.getByRole('list', { name: 'Events' }).getByRole('link', { name: 'Backups' }).click()
+    await page.getByRole('link', { name: 'shop_db.1' }).click()
+    await page.getByText('dump: table "orders" is locked').first().waitFor()
   })
 
   if (process.env['SKEP_TEST_HOLD'] !== undefined) {

@@ -23,7 +23,7 @@ export const usageCommand = new Command('usage')
   .description(
     `Shows what each node and service uses, beside its reservations and limits, and a chart of the last hour. With a
 service, a stack or --node, it shows their tasks. With --since, it shows up to a week instead, with the deployments,
-crashes, restarts and problems of that time. Run it on a manager.`,
+crashes, errors, restarts and problems of that time. Run it on a manager.`,
   )
   .argument('[SERVICE|STACK]')
   .option('--node <NODE>', 'Show only this node and its tasks', nonEmpty)

@@ -11,7 +11,7 @@ type Steps = readonly (number | null)[]
 const bars = '▁▂▃▄▅▆▇█'
 const maxBars = 60
 /** If several marks fall on one bar, the first of these kinds is drawn. */
-const letters = { restart: 'R', crash: 'C', problem: 'P', deployment: 'D' } as const
+const letters = { restart: 'R', leader: 'L', crash: 'C', errors: 'E', problem: 'P', deployment: 'D' } as const
 
 export const cpusText = (nanoCpus: number): string => (nanoCpus / 1e9).toFixed(2)
 

@@ -13,13 +13,16 @@ import type { RequestAccess } from '../../../routes/access/request-access.js'
 import type { UsageHistory, UsageMark } from '../../../routes/schema/usage.js'
 import type { View } from '../../../store/schema.js'
 import type { Callee } from '../../../wire/rpc/index.js'
+import { mergeBursts, minBurstErrors } from '../bursts.js'
 import {
+  coarsestStepMs,
   historyCall,
   marksCall,
   maxMarks,
   maxSteps,
   usageCall,
   usageStepMs,
+  type Burst,
   type HistoryRequest,
   type Mark,
   type Metric,
@@ -42,8 +45,7 @@ export interface HistorySelection {
   readonly node: Node | undefined
 }
 
-/** The lengths of steps that people find round. The last one fits the whole history into a graph. */
-const coarsestStepMs = 3600_000
+/** The lengths of steps that people find round. */
 const stepChoicesMs = [15, 30, 60, 120, 300, 900, 1800].map((seconds) => seconds * 1000)
 /** By this age, each node has recorded a step. A younger one would lack some nodes, and look like a drop. */
 const settledMs = 1.5 * usageStepMs
@@ -115,11 +117,20 @@ export async function collectHistory(
       )
   // The proxies count per service, so the history of one node has no traffic.
   const hasTraffic = only === undefined && services.some(({ spec }) => isSite(spec.Labels))
+  const unrelatedIds = new Set(
+    histories.filter(({ reply }) => name !== '' && hasServedNothing(reply)).map(({ node }) => node.id),
+  )
   const marks = [
     ...mergeMarks(recorded.flatMap(({ reply }) => reply))
-      .filter(createMarkFilter(selection))
+      .filter(createMarkFilter(selection, unrelatedIds))
       .flatMap((mark) => showMark(access, mark) ?? []),
-    ...histories.flatMap(({ node, reply }) => markStarts(node, reply, period)),
+    ...histories.flatMap(({ node, reply }) =>
+      unrelatedIds.has(node.id) ? [] : markStarts(node, reply, period),
+    ),
+    ...markBursts(
+      hasTraffic ? services : [],
+      histories.flatMap(({ reply }) => reply.bursts),
+    ),
   ]
   marks.sort((a, b) => a.atMs - b.atMs)
   return {
@@ -176,15 +187,27 @@ function sumServices(
   return rows.sort((a, b) => collator.compare(a.serviceName, b.serviceName))
 }
 
-/** A service's marks include the deployments of its stack and the troubles of nodes, which may explain its own. */
-function createMarkFilter({ name, services, node }: HistorySelection): (mark: Mark) => boolean {
+/** Whether a node has taken samples, and none of them has a task or a request of the selected services. */
+function hasServedNothing({ series: { memoryBytes, requests } }: NodeHistory): boolean {
+  return memoryBytes.includes(0) && !memoryBytes.some(Boolean) && !requests.some(Boolean)
+}
+
+/**
+ * A service's marks include the deployments of its stack and the troubles of its nodes, which may explain its own.
+ * @param unrelatedIds the nodes that had nothing to do with the selected services.
+ */
+function createMarkFilter(
+  { name, services, node }: HistorySelection,
+  unrelatedIds: ReadonlySet<string>,
+): (mark: Mark) => boolean {
   const ids = new Set(services.map(({ id }) => id))
   const stacks = new Set(services.map(getStackName))
   return (mark) => {
     if (node !== undefined && mark.nodeId !== node.id) return false
     if (name === '' || mark.stack === name) return true
     if (mark.services.length > 0) return mark.services.some(({ id }) => ids.has(id))
-    return mark.stack === undefined ? mark.nodeId !== undefined : stacks.has(mark.stack)
+    if (mark.stack !== undefined) return stacks.has(mark.stack)
+    return mark.nodeId !== undefined && !unrelatedIds.has(mark.nodeId)
   }
 }
 
@@ -192,9 +215,9 @@ type TimedMark = Omit<UsageMark, 'at'> & { readonly atMs: number }
 
 /** Returns a mark as the caller may see it, or undefined to hide it. */
 function showMark({ restriction, visibility }: Access, mark: Mark): TimedMark | undefined {
-  const { kind, firstMs, lastMs, isOpen = false, count, stack, nodeId } = mark
+  const { kind, firstMs, lastMs, isOpen = false, count, problemKind, stack, nodeId } = mark
   const [service] = mark.services
-  const isAboutSwarm = kind === 'problem' && service === undefined
+  const isAboutSwarm = kind === 'leader' || (kind === 'problem' && service === undefined)
   const text = restriction === undefined ? mark.text : mark.restrictedText
   if (text === undefined || !(isAboutSwarm || visibility.includes(stack))) return undefined
   return {
@@ -204,6 +227,7 @@ function showMark({ restriction, visibility }: Access, mark: Mark): TimedMark | 
     ongoing: isOpen,
     count,
     text,
+    ...(problemKind !== undefined && { problemKind }),
     ...(stack !== undefined && { stackName: stack }),
     ...(service?.id && { serviceId: service.id, serviceName: service.name }),
     ...(nodeId !== undefined && { nodeId }),
@@ -226,4 +250,27 @@ function markStarts(
       text: isReboot ? `node ${name} rebooted` : `skepd restarted on ${name}`,
       nodeId: node.id,
     }))
+}
+
+/** Marks the bursts of these services only, because a worker can name any service. */
+function markBursts(services: readonly Service[], reported: readonly Burst[]): readonly TimedMark[] {
+  const servicesById = new Map(services.map((service) => [service.id, service]))
+  const marks: TimedMark[] = []
+  for (const { serviceId, startMs, endMs, requests, errors } of mergeBursts(reported)) {
+    const service = servicesById.get(serviceId)
+    if (service === undefined || errors < minBurstErrors) continue
+    const stackName = getStackName(service)
+    marks.push({
+      kind: 'errors',
+      atMs: startMs,
+      until: formatTime(endMs),
+      ongoing: false,
+      count: 1,
+      text: `${errors} of ${requests} requests to ${service.spec.Name} failed`,
+      ...(stackName !== undefined && { stackName }),
+      serviceId,
+      serviceName: service.spec.Name,
+    })
+  }
+  return marks
 }

@@ -162,6 +162,7 @@ export class ProblemMarker {
       ...mark,
       lastMs: unixMs,
       isOpen: true,
+      problemKind: problem.kind,
       ...(restricted && { restrictedText: shorten(restricted.text) }),
     }
   }

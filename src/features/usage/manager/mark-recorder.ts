@@ -3,7 +3,7 @@ import { inSlices } from '../../../env/turns.js'
 import type { ManagerContext, ManagerDisk, ManagerPart } from '../../../manager/part.js'
 import { buildLeaderFacts, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { hasCode } from '../../../model/errors.js'
-import { getHostname } from '../../../model/objects.js'
+import { getHostname, type Node } from '../../../model/objects.js'
 import { Shape } from '../../../model/validation/shape.js'
 import type { Change } from '../../../store/store.js'
 import { MarkSchema, maxMarks } from '../calls.js'
@@ -64,6 +64,8 @@ export class MarkRecorder {
   #saveAtMs = Infinity
   #saving = Promise.resolve()
   #hasWarned = false
+  /** The last leader that this manager has known. */
+  #leaderId: string | undefined
 
   constructor(manager: Manager, disk: ManagerDisk) {
     this.#manager = manager
@@ -112,6 +114,7 @@ export class MarkRecorder {
     const { env, changes } = this.#manager
     const { signal } = this.#stopped
     const { version, atMs } = this.#checked
+    this.#followLeader()
     const isIdle = version === changes.version && this.#suspected.size === 0
     if (!isIdle || env.monotonicMs() - atMs >= idleCheckMs)
       await this.#check().catch((error) => this.#warn(error))
@@ -161,6 +164,23 @@ export class MarkRecorder {
       if (hasCode(error, 'Unknown') || this.#stopped.signal.aborted) return false
       throw error
     }
+  }
+
+  /** Only the new leader marks a change, because a manager that was cut off would learn of it too late. */
+  #followLeader(): void {
+    const manager = this.#manager
+    const { env, view, nodeId } = manager
+    const former = view.nodes.get(this.#leaderId ?? '')
+    const leads = (node: Node) => node.role === 'manager' && manager.managerStatus(node)?.leader === true
+    if (former !== undefined && leads(former)) return
+    const leader = view.nodes.unsorted().find(leads)
+    if (leader === undefined) return
+    this.#leaderId = leader.id
+    if (leader.id !== nodeId || former === undefined) return
+    const isSilent = manager.managerStatus(former)?.reachability === 'unreachable'
+    const text = `${getHostname(leader)} took over as the leader from ${getHostname(former)}${isSilent ? ', which had stopped responding' : ''}`
+    this.log.add(buildMark(env.nowMs(), { kind: 'leader', key: `leader ${nodeId}`, text, nodeId: former.id }))
+    this.#saveWithin(0)
   }
 
   /** Names this manager, because it cannot tell whether the others have a leader without it. */

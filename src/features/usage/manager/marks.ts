@@ -7,6 +7,7 @@ import { maxMarks, type Mark } from '../calls.js'
 /** Marks with the same key are one if no more time than this is between them. */
 const gapsMs = {
   deployment: 0,
+  leader: 0,
   crash: 600_000,
   // Longer than a manager waits between two checks, or needs for a restart.
   problem: 120_000,

@@ -24,6 +24,7 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { userApp } from '../../routes/user-app.js'
 
 const [minuteMs, hourMs, mib] = [60_000, 3600_000, 2 ** 20]
+const burst = '14 of 20 requests to shop_site failed'
 
 /**
  * One minute of the manager `a` and the worker `b`, whose clock is an hour ahead. Each runs the sites `shop_site` and
@@ -101,7 +102,7 @@ async function setUp(t: TestContext, role: UserRole = 'admin') {
     const history = reply.json<UsageHistory>()
     return { ...history, texts: history.marks.map(({ text }) => text) }
   }
-  return { app, handlers, get }
+  return { app, env, store, handlers, get }
 }
 
 test("skep usage --since adds up the nodes by the manager's clock, and lists what the managers have marked", async (t) => {
@@ -113,7 +114,7 @@ test("skep usage --since adds up the nodes by the manager's clock, and lists wha
     'Disk       1000 MiB   2026-01-01T00:00:00Z   ████',
     'Requests   220/15s    2026-01-01T00:00:00Z   ████',
     'Errors     14/15s     2026-01-01T00:00:30Z   ▁▁█▁',
-    'Events                                       PCPR',
+    'Events                                       PCER',
     '',
     'SERVICE      PEAK CPUS   PEAK MEMORY   REQUESTS   ERRORS',
     'shop_site    0.10        4 MiB         80         14',
@@ -123,6 +124,7 @@ test("skep usage --since adds up the nodes by the manager's clock, and lists wha
     '2026-01-01T00:00:00Z   problem      the webhook fails',
     '2026-01-01T00:00:01Z   deployment   deployment 1 of shop',
     '2026-01-01T00:00:16Z   crash        zebra_site failed',
+    '2026-01-01T00:00:30Z   errors       14 of 20 requests to shop_site failed (until 2026-01-01T00:00:45Z)',
     '2026-01-01T00:00:31Z   problem      the backup failed: s3.example.org (not over)',
     '2026-01-01T00:00:46Z   restart      node b rebooted',
   ])
@@ -131,7 +133,32 @@ test("skep usage --since adds up the nodes by the manager's clock, and lists wha
 test('a service has its own values and marks, and those of its stack and of nodes', async (t) => {
   const { memoryBytes, diskBytes, texts } = await (await setUp(t)).get('name=shop_site')
   assert.deepEqual([memoryBytes, diskBytes], [[2, 4, 6, 8].map((size) => size * mib), []])
-  assert.deepEqual(texts, ['deployment 1 of shop', 'the backup failed: s3.example.org', 'node b rebooted'])
+  assert.deepEqual(texts, [
+    'deployment 1 of shop',
+    burst,
+    'the backup failed: s3.example.org',
+    'node b rebooted',
+  ])
+})
+
+test('a service lacks the reboot and the troubles of a node on which it has not run', async (t) => {
+  const { env, store, handlers, get } = await setUp(t)
+  await store.update((tx) => tx.create('services', newObject(aService({ id: 'elsewhere' }))))
+  const down = buildMark(env.nowMs() - 2 * minuteMs, {
+    kind: 'problem',
+    key: 'b',
+    text: 'node b is down',
+    nodeId: 'b',
+  })
+  handlers.set('a', [
+    ...(handlers.get('a') ?? []).filter(({ call }) => call !== marksCall),
+    handle(marksCall, () => [down]),
+  ])
+  assert.deepEqual((await get('name=elsewhere')).texts, [])
+  assert.deepEqual((await get('name=zebra')).texts, ['node b is down', 'node b rebooted'])
+  // A node that does not respond may have run it.
+  handlers.delete('b')
+  assert.deepEqual((await get('name=elsewhere')).texts, ['node b is down'])
 })
 
 test('a node has its own values and marks, and no traffic', async (t) => {
@@ -143,7 +170,7 @@ for (const role of ['view', 'deploy'] as const) {
   test(`a user with the role ${role} gets nothing about other stacks, and no text for administrators`, async (t) => {
     const { app, get } = await setUp(t, role)
     const history = await get()
-    assert.deepEqual(history.texts, ['deployment 1 of shop', 'the backup failed', 'node b rebooted'])
+    assert.deepEqual(history.texts, ['deployment 1 of shop', burst, 'the backup failed', 'node b rebooted'])
     assert.deepEqual(history.requests, [20, 20, 20, 20])
     assert.doesNotMatch(JSON.stringify([history, await get('node=b')]), /zebra/)
     assert.equal((await app.inject('/skep/v1/usage/history?name=zebra')).statusCode, 404)

@@ -13,10 +13,11 @@ import { MarkLog, mergeMarks } from '../../../../src/features/usage/manager/mark
 import { ChangeFeed } from '../../../../src/manager/events/change-feed.js'
 import type { ManagerPart } from '../../../../src/manager/part.js'
 import { SwarmError } from '../../../../src/model/errors.js'
+import type { Node } from '../../../../src/model/objects.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { handle } from '../../../../src/wire/rpc/index.js'
 import { SealedFiles } from '../../../../src/node/raft-store/sealed-files.js'
+import { handle } from '../../../../src/wire/rpc/index.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { calleeServing } from '../../../lib/fakes/calls.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -38,7 +39,7 @@ async function setUp(part: ManagerPart = {}) {
     { table: 'services', object: serviceOf('shop') },
     { table: 'services', object: serviceOf('zebra') },
   ])
-  const swarm = { hasLeader: true }
+  const swarm = { hasLeader: true, leaderId: 'a', silentId: '' }
   const manager = {
     env,
     store,
@@ -46,7 +47,14 @@ async function setUp(part: ManagerPart = {}) {
     changes: new ChangeFeed(store),
     nodeId: 'a',
     parts: [part],
-    managerStatus: () => undefined,
+    managerStatus: ({ id, role }: Node) =>
+      role === 'manager'
+        ? {
+            leader: id === swarm.leaderId,
+            reachability: id === swarm.silentId ? ('unreachable' as const) : ('reachable' as const),
+            addr: '',
+          }
+        : undefined,
     readBarrier: () =>
       swarm.hasLeader ? Promise.resolve() : Promise.reject(new SwarmError('Unknown', 'no leader')),
   }
@@ -64,7 +72,7 @@ async function setUp(part: ManagerPart = {}) {
   }
   const setNode = (state: 'down' | 'ready') =>
     store.update((tx) => tx.update('nodes', 'a', { status: { state, message: '', addr: '' } }))
-  return { env, control, swarm, start, endTask, setNode }
+  return { env, store, control, swarm, start, endTask, setNode }
 }
 
 const describe = (marks: readonly Mark[]) =>
@@ -139,6 +147,23 @@ test('a manager records how long it has had no leader', async () => {
   swarm.hasLeader = true
   await env.advanceAsync(checkEveryMs)
   assert.deepEqual(describe(log.all), ['manager a finds no leader, 1 in 30 s'])
+})
+
+test('a manager that becomes the leader records it, and whether its predecessor has stopped responding', async () => {
+  const { env, store, swarm, start } = await setUp()
+  await store.update((tx) => {
+    tx.update('nodes', 'a', { role: 'manager' })
+    tx.create('nodes', newObject(aNode({ id: 'b', role: 'manager' })))
+  })
+  const { log } = start()
+  for (const [leaderId, silentId] of [['a'], ['b'], ['a'], ['b'], [], ['a', 'b'], ['a', 'b']]) {
+    Object.assign(swarm, { leaderId, silentId })
+    await env.advanceAsync(checkEveryMs)
+  }
+  assert.deepEqual(describe(log.all.filter(({ kind }) => kind === 'leader')), [
+    'a took over as the leader from b, 1 in 0 s',
+    'a took over as the leader from b, which had stopped responding, 1 in 0 s',
+  ])
 })
 
 test('the text for viewers and deployers is what their own status would say', async () => {
@@ -216,7 +241,11 @@ test('the largest marks with the costliest texts fit into a reply', async () => 
     services,
     nodeId: 'i'.repeat(25),
   })
-  const marks = Array.from({ length: maxMarks }, () => ({ ...mark, isOpen: true }))
+  const marks = Array.from({ length: maxMarks }, () => ({
+    ...mark,
+    isOpen: true,
+    problemKind: 'k'.repeat(20),
+  }))
   const manager = calleeServing('a', [handle(marksCall, () => marks)])
   assert.equal((await manager.call(marksCall, { sinceMs: 0, untilMs: 1 })).length, maxMarks)
 })
