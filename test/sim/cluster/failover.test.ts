@@ -367,3 +367,24 @@ history('an update waits for a pause, and a pause that someone ends makes no bac
   await shop.settle()
   assert.equal(shop.job?.failure?.count, 2)
 })
+
+history('a backup does not fail if it starts while a new leader marks its node as unknown', async (shop) => {
+  const { id, status } = shop.nodeOf(shop.dataNode)
+  const setState = (state: 'unknown' | 'ready') =>
+    shop.manager.store.update((tx) => void tx.update('nodes', id, { status: { ...status, state } }))
+  await shop.requestBackup()
+  // The start of the run and the mark are committed together.
+  const heal = injectFault(shop, 'isolation', shop.cluster.leader ?? assert.fail())
+  await shop.wait(20)
+  const marked = setState('unknown')
+  await shop.wait(20)
+  heal()
+  await marked
+  await shop.wait(1000)
+  await setState('ready')
+  await shop.settle()
+  assert.deepEqual(
+    shop.job?.recentRuns?.map(({ result, error }) => error ?? result),
+    ['succeeded', 'succeeded'],
+  )
+})

@@ -116,7 +116,8 @@ export function createBackupLoop(
       try {
         result = await awaitWithinTimeLimit(env, attempt.run())
       } catch (error) {
-        if (signal.aborted) return
+        // An attempt can notice a change before the loop aborts it. The next tick then requests the run again.
+        if (signal.aborted || fingerprintPlan(plan) !== attempts.get(id)?.basis) return
         env.log.warn({ job: id, err: error }, 'backup failed')
         // A retry could stop the service again and again, so the job then waits for its schedule.
         await write((tx) => {
