@@ -36,6 +36,7 @@ export function registerDoctorRoutes(app: FastifyInstance, { backend }: RouteCon
 
 /**
  * Returns all other nodes, sorted by name. Works without a leader, because the doctor must report that problem too.
+ * Omits a witness, which runs no skepd.
  * @throws {SwarmError} Unavailable if this node is not a manager.
  */
 function listOtherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly Node[] {
@@ -45,7 +46,7 @@ function listOtherNodes(swarm: SwarmBackend, ownId: string | undefined): readonl
   }
   return manager.view.nodes
     .list()
-    .filter(({ id }) => id !== ownId)
+    .filter(({ id, witness }) => id !== ownId && witness !== true)
     .toSorted((a, b) => (getHostname(a) < getHostname(b) ? -1 : 1))
 }
 

@@ -48,6 +48,20 @@ test('one command removes a lost worker or manager', async (t) => {
   assert.equal(await commandFor('manager'), 'skep host rm other')
 })
 
+test('a witness is not examined, because it would never answer', async (t) => {
+  const { app, store } = testApp(systemEnv(silentLog))
+  t.after(() => app.close())
+  store.restore(1, [
+    { table: 'nodes', object: aNode({ id: activeManager.nodeId, role: 'manager' }) },
+    { table: 'nodes', object: aNode({ id: 'nas', role: 'manager', witness: true }) },
+  ])
+  const { nodes } = (await app.inject('/skep/v1/doctor?all=true')).json<Examination>()
+  assert.deepEqual(
+    nodes.map(({ nodeId }) => nodeId),
+    [activeManager.nodeId],
+  )
+})
+
 test('only managers can examine other nodes', async (t) => {
   const { app, swarm } = testApp()
   t.after(() => app.close())
