@@ -31,6 +31,9 @@ export const labels = {
   'skep.failover': `${delayMs}ms`,
 }
 
+/** The role of a machine that joins the first manager. */
+export type Joiner = 'manager' | 'worker' | 'witness'
+
 export async function setBackupTarget({ control, view, getCallee, nodeId }: Manager): Promise<void> {
   await getCallee(nodeId).call(backupCalls.open, {
     repository: repositoryAccess(target, swarmRepository),
@@ -40,7 +43,7 @@ export async function setBackupTarget({ control, view, getCallee, nodeId }: Mana
 }
 
 /**
- * Three managers, a worker, and a database with `skep.failover`. The seed fails if the database has two writers, if it
+ * A database with `skep.failover`, by default on three managers and a worker. The seed fails if the database has two writers, if it
  * starts on a copy that a failover has left, or if a published copy was made while it could write.
  */
 export class FailoverShop {
@@ -97,10 +100,13 @@ export class FailoverShop {
     return this.cluster.leader?.manager?.view.volumeMoves.list() ?? []
   }
 
-  async start(build: Build = { ...program, clusterVersion: latestClusterVersion }): Promise<void> {
+  async start(
+    build: Build = { ...program, clusterVersion: latestClusterVersion },
+    roles: readonly Joiner[] = ['manager', 'manager', 'worker'],
+  ): Promise<void> {
     const { operator } = this
     await operator.init(build)
-    for (const role of ['manager', 'manager', 'worker'] as const) assert.ok(await operator.join(build, role))
+    for (const role of roles) assert.ok(await operator.join(build, role))
     const { control } = this.manager
     await setBackupTarget(this.manager)
     const TaskTemplate = {
