@@ -86,4 +86,11 @@ test(`the recipe for logs in ${page}`, { skip: needs('cli', 'engine', 'nftables'
     await logs.ok('skep start')
     await finds('error 1', 'error 2', 'error 3')
   })
+
+  await t.test('the lines outlive their containers', async () => {
+    await app.ok('skep down --yes')
+    for (const { docker } of hosts.all)
+      await eventually('the container to go', async () => (await docker.ok('ps -aq -f name=shop_web')) === '')
+    await finds('error 1', 'error 2', 'error 3')
+  })
 })
