@@ -114,10 +114,13 @@ export class MarkRecorder {
     const { env, changes } = this.#manager
     const { signal } = this.#stopped
     const { version, atMs } = this.#checked
-    this.#followLeader()
     const isIdle = version === changes.version && this.#suspected.size === 0
-    if (!isIdle || env.monotonicMs() - atMs >= idleCheckMs)
-      await this.#check().catch((error) => this.#warn(error))
+    try {
+      this.#followLeader()
+      if (!isIdle || env.monotonicMs() - atMs >= idleCheckMs) await this.#check()
+    } catch (error) {
+      this.#warn(error)
+    }
     if (!signal.aborted && env.monotonicMs() >= this.#saveAtMs) await (this.#saving = this.#save())
     if (signal.aborted) return
     const pauseMs = Math.max(checkEveryMs, pauseFactor * this.#checked.tookMs)
