@@ -81,4 +81,11 @@ test('skep backup history lists the runs of all backups, or those of one service
   ]
   assert.deepEqual(await history(), [...ofDatabase, '(swarm) 1970-01-01T00:00:00Z 1m1s succeeded'])
   assert.deepEqual(await history('db'), ofDatabase)
+
+  const recentRuns = [{ ...failed, lastLines: ['disk full'] }]
+  await store.update((tx) => tx.update('backups', 'db.1', { recentRuns }))
+  assert.deepEqual((await history('db')).slice(-2), [
+    'The output of skep.backup.before in db.1 at 1970-01-01T01:00:00Z:',
+    ' | disk full',
+  ])
 })
