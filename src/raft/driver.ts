@@ -187,6 +187,15 @@ export class RaftDriver {
     return this.#change({ type: 'add', member: { id, kind: 'learner', witness: true, context } })
   }
 
+  /**
+   * Adds a passive witness. It votes at once, because it has nothing to catch up with. Its object must exist.
+   * @throws {MembershipError} (as a rejection) if there already is a witness.
+   */
+  addPassiveWitness(id: MemberId): Promise<void> {
+    const member = { id, kind: 'voter', witness: true, passive: true, context: '' } as const
+    return this.#change({ type: 'add', member })
+  }
+
   /** Promotes a learner to a voter. @throws {MembershipError} if it has not caught up yet. */
   promoteMember(id: MemberId): Promise<void> {
     return this.#change({ type: 'promote', id })

@@ -63,6 +63,8 @@ export interface MemberStatus {
   readonly id: MemberId
   readonly kind: MemberKind
   readonly isWitness: boolean
+  /** See `Member.passive`. */
+  readonly isPassive: boolean
   readonly context: string
   /** The last entry known to be on the member's disk. Only the leader knows this for other members. */
   readonly matchIndex: number | undefined

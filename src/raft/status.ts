@@ -16,10 +16,11 @@ export function buildStatus(
     appliedIndex: driver.appliedIndex,
     lastIndex: core.log.lastIndex,
     startIndex: core.log.start,
-    members: core.membership.members.map(({ id, kind, witness, context }) => ({
+    members: core.membership.members.map(({ id, kind, witness, passive, context }) => ({
       id,
       kind,
       isWitness: witness === true,
+      isPassive: passive === true,
       context,
       matchIndex: id === core.id ? core.log.stable : followers.get(id)?.match,
       active: id === core.id ? true : followers.get(id)?.isActive,

@@ -9,6 +9,7 @@ import {
   type MembershipChange,
   type MembershipHistory,
 } from './membership.js'
+import { PassiveProgress } from './passive-progress.js'
 import { lagEntries, Progress, type FlowLimits } from './progress.js'
 import type { Rules } from './rules.js'
 import {
@@ -88,10 +89,10 @@ export class Leader {
     this.#witnessId = findWitness(members.current)?.id
     for (const member of members.current.members) {
       if (member.id === id) continue
-      this.#progress.set(
-        member.id,
-        known.get(member.id) ?? new Progress(log.lastIndex + 1, limits, silentTicks),
-      )
+      const initial = member.passive
+        ? new PassiveProgress(limits)
+        : new Progress(log.lastIndex + 1, limits, silentTicks)
+      this.#progress.set(member.id, known.get(member.id) ?? initial)
     }
     if (this.#transferee !== undefined && !this.#progress.has(this.#transferee)) this.#transferee = undefined
     this.#confirmReads()
@@ -137,13 +138,16 @@ export class Leader {
   checkQuorum(): boolean {
     const { members, id } = this.#ctx
     const voters = voterIds(members.current)
-    const active = voters.filter((voter) => voter === id || this.#progress.get(voter)?.wasHeard === true)
-    for (const progress of this.#progress.values()) progress.wasHeard = false
+    const active = voters.filter((voter) => voter === id || this.#progress.get(voter)?.takeHeard() === true)
     return active.length >= computeQuorum(voters.length)
   }
 
   tick(): void {
-    for (const progress of this.#progress.values()) progress.tick(this.#ctx.log.lastIndex)
+    for (const progress of this.#progress.values()) {
+      progress.tick(this.#ctx.log.lastIndex)
+      // A passive witness is not silent as long as it gets no messages.
+      if (progress instanceof PassiveProgress && !this.#needsWitness()) progress.heard()
+    }
   }
 
   /** Sends all pending appends, and a heartbeat if new reads need confirmation. */
@@ -154,11 +158,17 @@ export class Leader {
       this.heartbeat()
       this.#confirmReads()
     }
-    for (const [to, progress] of this.#progress) this.#sendAppends(to, progress)
+    for (const [to, progress] of this.#progress) {
+      if (progress instanceof PassiveProgress) this.#sendPosition(to, progress)
+      else this.#sendAppends(to, progress)
+    }
   }
 
   heartbeat(): void {
     for (const [to, progress] of this.#progress) {
+      if (progress instanceof PassiveProgress) {
+        if (!this.#needsWitness() || !progress.needsHeartbeat(this.#readSequence)) continue
+      }
       // Never send a commit index beyond the entries that the follower is known to have.
       const commit = Math.min(progress.match, this.#ctx.log.committed)
       this.#ctx.send(to, { type: 'heartbeat', commit, readSequence: this.#readSequence })
@@ -188,6 +198,25 @@ export class Leader {
         entries.reduce((bytes, entry) => bytes + entry.data.byteLength, 0),
       )
     }
+  }
+
+  /** Tells a passive witness how far the log goes. It stores no entries, so one message covers any gap. */
+  #sendPosition(to: MemberId, progress: PassiveProgress): void {
+    if (!this.#needsWitness()) return
+    const index = this.#witnessLimit()
+    // The witness's acknowledgement can commit only an entry of this term.
+    if (index < this.noopIndex || !progress.takePosition(index)) return
+    this.#ctx.send(to, { type: 'append', prevIndex: index, prevTerm: this.#ctx.term, entries: [], commit: 0 })
+  }
+
+  /** Whether the voters that keep up would lack a majority without the witness. */
+  #needsWitness(): boolean {
+    const { log, members, id } = this.#ctx
+    const keepingUp = members.current.members.filter(
+      (member) =>
+        mayLead(member) && (member.id === id || this.#progress.get(member.id)?.keepsUp(log.lastIndex)),
+    )
+    return keepingUp.length < computeQuorum(voterIds(members.current).length)
   }
 
   /**

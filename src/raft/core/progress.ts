@@ -29,7 +29,7 @@ export class Progress {
   readonly #limits: FlowLimits
 
   /** True if the follower has replied since the last quorum check, which resets it. */
-  wasHeard = true
+  #wasHeard = true
   #silentTicks: number
   /** True from a transport failure until the follower's next reply. */
   #isLost = false
@@ -81,9 +81,21 @@ export class Progress {
 
   /** Records that the follower has replied. */
   heard(): void {
-    this.wasHeard = true
+    this.#wasHeard = true
     this.#silentTicks = 0
     this.#isLost = false
+  }
+
+  /** For the leader's quorum check: whether the follower has replied since the last call. */
+  takeHeard(): boolean {
+    const wasHeard = this.#wasHeard
+    this.#wasHeard = false
+    return wasHeard
+  }
+
+  /** The ticks since the follower's last reply. */
+  protected get silentTicks(): number {
+    return this.#silentTicks
   }
 
   /** Whether the follower has replied within the last `timeoutTicks`. */

@@ -143,6 +143,11 @@ export interface Member {
    * it has acknowledged, so a member that lacks committed entries cannot win.
    */
   readonly witness?: true
+  /**
+   * Set for a witness without a process, whose state is an object in a bucket. Each message to it costs a request, so a
+   * leader uses it only while the other voters lack a majority.
+   */
+  readonly passive?: true
   /** Identifies the member's node and address. Opaque to Raft. */
   readonly context: string
 }

@@ -1,5 +1,4 @@
-import type { RaftLog } from './log.js'
-import type { Rules } from './rules.js'
+import type { LogEnd, Rules } from './rules.js'
 import type { MemberId, Message, MessageBody, MessageOf } from './types.js'
 
 /** The state that decides a vote. */
@@ -7,7 +6,7 @@ export interface Voter {
   readonly term: number
   readonly votedFor: MemberId | undefined
   readonly leaderId: MemberId | undefined
-  readonly log: RaftLog
+  readonly log: LogEnd
   readonly rules: Rules
 }
 

@@ -51,7 +51,11 @@ export class SimulatedClients {
         this.#readsWaiting--
         if (member.process !== process) return
         this.#sim.trace('read', member.id, driver.appliedIndex)
-        this.#sim.watch(() => oracle.onRead(member.id, driver.appliedIndex, floor))
+        try {
+          oracle.onRead(member.id, driver.appliedIndex, floor)
+        } catch (error) {
+          this.#sim.fail(error)
+        }
       },
       () => {
         this.#readsWaiting--

@@ -1,4 +1,5 @@
 import type { MemberId } from '../../../src/raft/index.js'
+import type { SimulatedBucket } from './bucket.js'
 import type { SimulatedMember } from './member.js'
 import type { SimulatedNetwork } from './network.js'
 import type { Dice } from '../../lib/fakes/dice.js'
@@ -14,6 +15,7 @@ export interface SimulationContext {
   readonly clock: SimulatedClock
   readonly oracle: Oracle
   readonly network: SimulatedNetwork
+  readonly bucket: SimulatedBucket | undefined
   readonly members: ReadonlyMap<MemberId, SimulatedMember>
   /** The unacknowledged proposals, each with the process that proposed it. */
   readonly proposals: Map<Uint8Array, { readonly by: string }>

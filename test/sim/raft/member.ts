@@ -7,6 +7,8 @@ import {
   type StateMachine,
   type Transport,
 } from '../../../src/raft/index.js'
+import { BucketTransport, LostWitnessError, UnsafeStoreError } from '../../../src/raft/bucket/index.js'
+import type { Env } from '../../../src/env/env.js'
 import { asError } from '../../../src/env/as-error.js'
 import type { Rules } from '../../../src/raft/core/index.js'
 import type { SimulationContext } from './context.js'
@@ -19,6 +21,9 @@ export class SimulatedMember {
   readonly isWitness: boolean
   readonly #sim: SimulationContext
   readonly #disk: SimulatedDisk
+  /** The highest counter of each witness in the bucket. It survives a crash. */
+  readonly #seenCounters = new Map<MemberId, number>()
+  #bucketTransport: BucketTransport | undefined
   #driver: RaftDriver | undefined
   #machine: RegisterMachine | undefined
   #log: DiskLog | undefined
@@ -148,6 +153,7 @@ export class SimulatedMember {
     this.#log = undefined
     this.#disk.crash((count) => this.#sim.chance.below(count + 1))
     if (driver !== undefined) void driver.stop()
+    void this.#bucketTransport?.stop()
   }
 
   #startDriver(rate: number, log: DiskLog, alive: () => boolean): Promise<RaftDriver> {
@@ -162,7 +168,7 @@ export class SimulatedMember {
     const common = {
       id: this.id,
       storage: log,
-      transport: this.#transport(log, alive),
+      transport: this.#transport(env, log, alive),
       onFatal: (error: Error) => this.#failed(error),
       ...(options.deadlyLeadership === true ? { maxMessageBytes: 1 } : {}),
       ...(rules === undefined ? {} : { rules: this.#deadlyRules(rules) }),
@@ -194,20 +200,12 @@ export class SimulatedMember {
     })
   }
 
-  #transport(log: DiskLog, alive: () => boolean): Transport {
+  #transport(env: Env, log: DiskLog, alive: () => boolean): Transport {
     const sim = this.#sim
     const { oracle, network } = sim
     const lie = this.isWitness ? sim.options.lie : undefined
-    return {
-      send: (to, honest) => {
-        if (!alive()) return
-        const messages = lie === undefined ? honest : honest.map(lie)
-        const { leaders } = oracle.counts
-        for (const message of messages) sim.watch(() => oracle.onSend(message, log.view, this.isWitness))
-        if (oracle.counts.leaders > leaders) this.#onLeading()
-        this.#crashAwkwardly(messages)
-        network.carry(this.id, to, messages)
-      },
+    const wire: Transport = {
+      send: (to, messages) => network.carry(this.id, to, messages),
       sendSnapshot: async (to, message, content) => {
         sim.settling()
         sim.watch(() => oracle.onSend(message, log.view, this.isWitness))
@@ -218,6 +216,45 @@ export class SimulatedMember {
       },
       updateMembers: () => undefined,
     }
+    const transport = this.#withBucket(env, wire, alive)
+    return {
+      send: (to, honest) => {
+        if (!alive()) return
+        const messages = lie === undefined ? honest : honest.map(lie)
+        const { leaders } = oracle.counts
+        for (const message of messages) sim.watch(() => oracle.onSend(message, log.view, this.isWitness))
+        if (oracle.counts.leaders > leaders) this.#onLeading()
+        this.#crashAwkwardly(messages)
+        if (!sim.members.has(to)) sim.settling()
+        transport.send(to, messages)
+      },
+      sendSnapshot: (...snapshot) => transport.sendSnapshot(...snapshot),
+      updateMembers: (membership) => transport.updateMembers(membership),
+    }
+  }
+
+  #withBucket(env: Env, wire: Transport, alive: () => boolean): Transport {
+    const sim = this.#sim
+    const { bucket } = sim
+    if (bucket === undefined) return wire
+    this.#bucketTransport = new BucketTransport(env, wire, {
+      locate: (id) => bucket.locate(id, this.id, alive),
+      seen: {
+        get: (id) => this.#seenCounters.get(id) ?? 0,
+        set: (id, counter) => Promise.resolve(void this.#seenCounters.set(id, counter)),
+      },
+      receive: (replies) => {
+        for (const { from, type, term } of replies) sim.trace('deliver', from, this.id, type, term)
+        this.#driver?.receive(replies)
+      },
+      // Late and repeated writes must cause no false alarm.
+      onChecked: (_id, error) => {
+        const isAlarm = error instanceof LostWitnessError || error instanceof UnsafeStoreError
+        if (isAlarm && sim.options.bucket?.flaw === undefined) sim.fail(error)
+        return Promise.resolve()
+      },
+    })
+    return this.#bucketTransport
   }
 
   /** With `deadlyLeadership`, a new leader reaches only some members, and crashes soon. */

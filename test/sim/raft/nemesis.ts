@@ -4,15 +4,17 @@ import type { SimulationContext } from './context.js'
 import type { SimulatedMember } from './member.js'
 
 /** Creates a host for a new member. */
-export type NewMember = (isWitness: boolean) => SimulatedMember
+export type NewMember = (id: MemberId, isWitness: boolean) => SimulatedMember
 
 /** Injects faults: crashes, partitions, leadership transfers and membership changes. */
 export class Nemesis {
   readonly #sim: SimulationContext
+  readonly #newId: () => MemberId
   readonly #newMember: NewMember
 
-  constructor(sim: SimulationContext, newMember: NewMember) {
+  constructor(sim: SimulationContext, newId: () => MemberId, newMember: NewMember) {
     this.#sim = sim
+    this.#newId = newId
     this.#newMember = newMember
   }
 
@@ -69,7 +71,9 @@ export class Nemesis {
   }
 
   #changeMembers(driver: RaftDriver): void {
-    const { chance } = this.#sim
+    const { chance, bucket } = this.#sim
+    // Most of the time, the bucket's vote should matter.
+    if (bucket !== undefined && chance.perMille(600)) return
     const { members } = driver.membership
     const learner = members.find((member) => member.kind === 'learner')
     const servers = members.filter(mayLead)
@@ -83,9 +87,14 @@ export class Nemesis {
   }
 
   #add(driver: RaftDriver, isWitness: boolean): void {
-    const { chance, clock, oracle } = this.#sim
-    const added = this.#newMember(isWitness)
-    const { id } = added
+    const { chance, clock, oracle, bucket } = this.#sim
+    const id = this.#newId()
+    if (isWitness && bucket !== undefined) {
+      bucket.create(id)
+      this.#change('added', id, driver.addPassiveWitness(id))
+      return
+    }
+    const added = this.#newMember(id, isWitness)
     if (!isWitness) {
       this.#change('added', id, driver.addMember(id, id))
     } else {

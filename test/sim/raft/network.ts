@@ -1,5 +1,6 @@
 import { RefusedMessageError } from '../../../src/raft/core/index.js'
 import type { MemberId, Message, MessageOf } from '../../../src/raft/index.js'
+import { bucketHost } from './bucket.js'
 import type { SimulationContext } from './context.js'
 
 /** A network that loses, delays, duplicates and reorders messages, and can be partitioned. */
@@ -46,11 +47,15 @@ export class SimulatedNetwork {
     this.#blocked.add(`${from}>${to}`)
   }
 
+  isBlocked(from: MemberId, to: MemberId): boolean {
+    return this.#blocked.has(`${from}>${to}`)
+  }
+
   heal(): void {
     this.#blocked.clear()
   }
 
-  /** Cuts `id` off from all others, in both directions. */
+  /** Cuts `id` off from all members, in both directions. It still reaches the bucket. */
   isolate(id: MemberId): void {
     for (const other of this.#sim.members.keys()) {
       this.block(other, id)
@@ -61,9 +66,11 @@ export class SimulatedNetwork {
 
   /** Splits the members into two sides, with a two-way or one-way partition between them. */
   part(): void {
-    const { members, chance } = this.#sim
+    const { members, chance, bucket } = this.#sim
     this.heal()
     const ids = [...members.keys()]
+    // Otherwise, both sides reach the bucket.
+    if (bucket !== undefined && chance.perMille(500)) ids.push(bucketHost)
     const side = new Map(ids.map((id) => [id, chance.below(2)]))
     const oneWay = chance.perMille(300)
     for (const a of ids) {
@@ -94,7 +101,7 @@ export class SimulatedNetwork {
 
   #isLost(from: MemberId, to: MemberId): boolean {
     const { hasFaults, chance, world } = this.#sim
-    return this.#blocked.has(`${from}>${to}`) || (hasFaults && chance.perMille(world.lossPerMille))
+    return this.isBlocked(from, to) || (hasFaults && chance.perMille(world.lossPerMille))
   }
 
   #latencyMs(): number {

@@ -10,6 +10,12 @@ export interface SimulationOptions {
   readonly verbose?: boolean
   /** Forces two servers and a witness. Otherwise the seed decides whether there is a witness. */
   readonly twoAndWitness?: boolean
+  /** Forces two servers, and makes each witness an object in a bucket. */
+  readonly bucket?: {
+    /** The time for one direction of a request. By default, the seed decides. */
+    readonly delayMs?: number
+    readonly flaw?: 'ignores If-Match' | 'caches reads' | undefined
+  }
   /** Injects no random faults, so that the test controls what happens. */
   readonly quiet?: boolean
   // Deliberately broken parts, for the mutation tests.
@@ -28,6 +34,7 @@ export interface SimulationOptions {
 export interface SimulationResult {
   readonly traceHash: number
   readonly counts: Oracle['counts']
+  readonly bucketCounts: Oracle['bucketCounts']
 }
 
 /** The cluster size and fault rates that a seed selects. */
@@ -49,9 +56,10 @@ export function worldOf(chance: Dice, options: SimulationOptions): World {
   const deadly = options.deadlyLeadership === true
   const servers = deadly ? 5 : chance.pick([1, 2, 2, 3, 3, 3, 5, 5])
   const isWitnessed = chance.perMille(servers === 2 ? 700 : 200) && !deadly
+  const isPair = options.twoAndWitness === true || options.bucket !== undefined
   return {
-    servers: options.twoAndWitness === true ? 2 : servers,
-    hasWitness: options.twoAndWitness === true || isWitnessed,
+    servers: isPair ? 2 : servers,
+    hasWitness: isPair || isWitnessed,
     lossPerMille: deadly ? 20 : chance.pick([0, 10, 50, 150]),
     duplicatePerMille: chance.pick([0, 20, 100]),
     delayMs: deadly ? 30 : chance.pick([2, 20, 60]),

@@ -40,6 +40,7 @@ export class Oracle {
     witnesses: 0,
     forgeries: 0,
   }
+  readonly bucketCounts = { writes: 0, conflicts: 0, late: 0, lost: 0, repeated: 0 }
 
   /** @param verbose true to record a readable trace. */
   constructor(verbose: boolean) {

@@ -2,6 +2,7 @@ import { encodeChange } from '../../../src/raft/core/index.js'
 import { asError } from '../../../src/env/as-error.js'
 import { emptyLogState, type LogState } from '../../../src/raft/log/log-storage.js'
 import type { MemberId } from '../../../src/raft/index.js'
+import { SimulatedBucket } from './bucket.js'
 import { SimulatedClients } from './clients.js'
 import type { SimulationContext } from './context.js'
 import { SimulatedMember } from './member.js'
@@ -21,6 +22,8 @@ const convergeMs = 20_000
 
 /** How many microtask rounds run after an event that settled promises, before time advances. */
 const drainRounds = 12
+/** A request to the bucket passes through more promises. */
+const bucketDrainRounds = 30
 
 /** A cluster of real Raft drivers with simulated time, network and disks. The seed determines everything. */
 export class Simulation implements SimulationContext {
@@ -30,6 +33,7 @@ export class Simulation implements SimulationContext {
   readonly clock = new SimulatedClock()
   readonly oracle: Oracle
   readonly network: SimulatedNetwork
+  readonly bucket: SimulatedBucket | undefined
   readonly clients: SimulatedClients
   readonly members = new Map<MemberId, SimulatedMember>()
   readonly proposals = new Map<Uint8Array, { readonly by: string }>()
@@ -51,7 +55,12 @@ export class Simulation implements SimulationContext {
     this.oracle = new Oracle(options.verbose ?? false)
     this.network = new SimulatedNetwork(this)
     this.clients = new SimulatedClients(this)
-    this.#nemesis = new Nemesis(this, (isWitness) => this.#addMember(this.#newId(), emptyLogState, isWitness))
+    this.bucket = options.bucket && new SimulatedBucket(this)
+    this.#nemesis = new Nemesis(
+      this,
+      () => this.#newId(),
+      (id, isWitness) => this.#addMember(id, emptyLogState, isWitness),
+    )
   }
 
   /** @throws {Violation} if a rule was broken, or the cluster did not recover. */
@@ -86,7 +95,8 @@ export class Simulation implements SimulationContext {
     this.trace('heal')
     this.network.heal()
     await this.#converge()
-    return { traceHash: this.oracle.traceHash, counts: this.oracle.counts }
+    const { traceHash, counts, bucketCounts } = this.oracle
+    return { traceHash, counts, bucketCounts }
   }
 
   /** Starts the initial members, without faults yet. */
@@ -95,14 +105,19 @@ export class Simulation implements SimulationContext {
     const ids = Array.from({ length: servers + (hasWitness ? 1 : 0) }, () => this.#newId())
     const entries = ids.map((id, i) => {
       const member = { id, kind: 'voter' as const, context: id }
-      const added = i < servers ? member : { ...member, witness: true as const }
+      const added =
+        i < servers
+          ? member
+          : { ...member, witness: true as const, ...(this.bucket && { passive: true as const }) }
       const data = encodeChange({ type: 'add', member: added })
       return { index: i + 1, term: 1, kind: 'membership' as const, data }
     })
     const hardState = { term: 1, votedFor: undefined, commit: ids.length }
     if (hasWitness) this.oracle.counts.witnesses++
-    for (const [i, id] of ids.entries())
-      this.#addMember(id, { ...emptyLogState, hardState, entries }, i >= servers)
+    for (const [i, id] of ids.entries()) {
+      if (i >= servers && this.bucket !== undefined) this.bucket.create(id)
+      else this.#addMember(id, { ...emptyLogState, hardState, entries }, i >= servers)
+    }
     for (const member of this.members.values()) await member.start()
   }
 
@@ -161,7 +176,8 @@ export class Simulation implements SimulationContext {
   /** Runs the microtasks and deferred callbacks that the last event caused. */
   async #drain(): Promise<void> {
     this.#settling = false
-    for (let round = 0; round < drainRounds; round++) {
+    const rounds = this.bucket === undefined ? drainRounds : bucketDrainRounds
+    for (let round = 0; round < rounds; round++) {
       await Promise.resolve()
       this.#runDeferred()
     }

@@ -23,6 +23,7 @@ export class FakeRaft implements MemberLog {
       context,
       kind: 'voter',
       isWitness: false,
+      isPassive: false,
       matchIndex: 1,
       active: true,
       ...fields,
@@ -46,12 +47,25 @@ export class FakeRaft implements MemberLog {
   }
 
   addMember(id: string, context: string, kind: MemberStatus['kind']): Promise<void> {
-    this.members.push({ id, context, kind, isWitness: false, matchIndex: undefined, active: false })
+    this.members.push({
+      id,
+      context,
+      kind,
+      isWitness: false,
+      isPassive: false,
+      matchIndex: undefined,
+      active: false,
+    })
     return Promise.resolve()
   }
 
   addWitness(id: string, context: string): Promise<void> {
     return this.addMember(id, context, 'learner')
+  }
+
+  addPassiveWitness(id: string): Promise<void> {
+    this.voter(id, '', { context: '', isWitness: true, isPassive: true })
+    return Promise.resolve()
   }
 
   promoteMember(id: string): Promise<void> {

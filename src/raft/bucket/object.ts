@@ -1,0 +1,79 @@
+// The object in which a bucket holds a passive witness. It is readable, because it has no secret. It is signed, because
+// the bucket is not trusted.
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import Type from 'typebox'
+import Value from 'typebox/value'
+import type { MemberId } from '../core/index.js'
+import { newPassiveState, type PassiveState } from '../core/passive-witness.js'
+
+/** One version of an object. `etag` identifies it. */
+export interface ObjectVersion {
+  readonly text: string
+  readonly etag: string
+}
+
+/** A directory in a store with conditional writes, such as S3. Each call throws if it has no clear outcome in time. */
+export interface ObjectStore {
+  /** Asks the store, never a cache. @returns undefined if the object does not exist. */
+  read(name: string): Promise<ObjectVersion | undefined>
+  /**
+   * Writes the object only if its current version is `etag` or, without `etag`, if it does not exist.
+   * @returns false if the condition did not hold.
+   */
+  write(name: string, text: string, etag: string | undefined): Promise<boolean>
+  remove(name: string): Promise<void>
+}
+
+/** Where a witness's object is, and the key of its signature. The object's name is the witness's ID. */
+export interface WitnessLocation {
+  readonly id: MemberId
+  readonly store: ObjectStore
+  readonly key: string
+}
+
+/** The content of the object. */
+export interface WitnessContent {
+  /** Rises with each write. So no two versions have the same ETag, and a member can recognize an earlier version. */
+  readonly counter: number
+  readonly state: PassiveState
+}
+
+const ContentSchema = Type.Object({
+  counter: Type.Integer(),
+  term: Type.Integer(),
+  votedFor: Type.Optional(Type.String()),
+  lastTerm: Type.Integer(),
+  lastIndex: Type.Integer(),
+})
+
+/**
+ * Creates the object of a new witness, unless it exists. Call it only before the witness becomes a member: a member
+ * that lost its object has forgotten its votes, and must never vote again.
+ */
+export async function createWitnessObject(location: WitnessLocation): Promise<void> {
+  const text = encodeContent(location, { counter: 0, state: newPassiveState })
+  await location.store.write(location.id, text, undefined)
+}
+
+/** Returns two lines: the content as JSON, and its signature. */
+export function encodeContent(location: WitnessLocation, { counter, state }: WitnessContent): string {
+  return appendSignature(location, JSON.stringify({ counter, ...state }))
+}
+
+/** @returns undefined unless a member has written this text for this witness. */
+export function decodeContent(location: WitnessLocation, text: string): WitnessContent | undefined {
+  const [json = ''] = text.split('\n', 1)
+  const expected = Buffer.from(appendSignature(location, json))
+  const actual = Buffer.from(text)
+  if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) return undefined
+  const content: unknown = JSON.parse(json)
+  if (!Value.Check(ContentSchema, content)) return undefined
+  const { counter, term, votedFor, lastTerm, lastIndex } = content
+  return { counter, state: { term, votedFor, lastTerm, lastIndex } }
+}
+
+/** The signature covers the ID, so that the object of another witness cannot take this one's place. */
+function appendSignature({ id, key }: WitnessLocation, json: string): string {
+  const signature = createHmac('sha256', key).update(`${id}\n${json}`).digest('hex')
+  return `${json}\n${signature}\n`
+}

@@ -1,0 +1,150 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { firstSeed, seedCount, seeds } from '../seeds.js'
+import type { SimulationOptions } from './options.js'
+import { pauseMs, Scene } from './scene.js'
+import { simulate } from './simulation.js'
+
+const played = seedCount(50, 2000)
+/** Longer than in other worlds, because an election with a slow bucket takes seconds. */
+const faultsMs = 25_000
+
+test(`${played} seeds: two servers and a bucket with late, lost and repeated writes keep Raft's invariants`, async (t) => {
+  const totals = new Map<string, number>()
+  for (let seed = firstSeed; seed < firstSeed + played; seed++) {
+    const { counts, bucketCounts } = await simulate({ seed, bucket: {}, faultsMs })
+    const { leaders, acknowledged, reads, crashes, changes } = counts
+    for (const [name, count] of Object.entries({
+      leaders,
+      acknowledged,
+      reads,
+      crashes,
+      changes,
+      ...bucketCounts,
+    }))
+      totals.set(name, (totals.get(name) ?? 0) + count)
+  }
+  t.diagnostic(JSON.stringify({ firstSeed, ...Object.fromEntries(totals) }))
+  // An idle simulation would pass too.
+  for (const [name, count] of totals) assert.ok(count > played / 10, `${name}: ${count}`)
+})
+
+const flaws: readonly [NonNullable<SimulationOptions['bucket']>['flaw'], RegExp][] = [
+  [
+    'ignores If-Match',
+    /two leaders|differs from others|without committed entry|replaced|two different entries|stale read/,
+  ],
+  ['caches reads', /stale read/],
+]
+
+for (const [flaw, violation] of flaws) {
+  test(`caught: a bucket that ${flaw}`, async (t) => {
+    for (let seed = 1; seed <= 500; seed++) {
+      const failure = await simulate({ seed, bucket: { flaw }, faultsMs }).catch((error: unknown) => error)
+      if (!(failure instanceof Error)) continue
+      const [line = ''] = failure.message.split('\n')
+      t.diagnostic(line)
+      // A flaw may also cost the cluster its witness. That is no proof that the simulation checks safety.
+      if (violation.test(line)) return
+    }
+    assert.fail('no seed noticed')
+  })
+}
+
+test('the same seed gives the same trace with a bucket', async () => {
+  const [first, second] = [await simulate({ seed: 7, bucket: {} }), await simulate({ seed: 7, bucket: {} })]
+  assert.equal(first.traceHash, second.traceHash)
+})
+
+const near = { delayMs: 20 }
+
+for (const victim of ['leader', 'follower'] as const) {
+  test(`writes continue with the bucket's vote when the ${victim} dies under load at any moment`, async () => {
+    for (const seed of seeds(10)) {
+      const scene = await Scene.start({ seed, bucket: near })
+      const member = scene[victim]
+      member.powerOff()
+      assert.ok((await scene.acknowledgedWithin(pauseMs)) > 0, `seed ${seed}`)
+      await member.start()
+      await scene.converges()
+    }
+  })
+}
+
+test('a leader keeps its term when its follower dies, even if each request to the bucket takes two seconds', async () => {
+  for (const seed of seeds(3)) {
+    const scene = await Scene.start({ seed, bucket: { delayMs: 900 } })
+    await scene.acknowledgedWithin(20_000)
+    const { leader } = scene
+    const term = leader.driver?.leadership.term
+    scene.follower.powerOff()
+    await scene.acknowledgedWithin(pauseMs)
+    assert.ok((await scene.acknowledgedWithin(30_000)) > 0, `seed ${seed}`)
+    assert.equal(leader.driver?.leadership.term, term, `seed ${seed}`)
+  }
+})
+
+test('the survivor is elected even if each request to the bucket takes two seconds', async () => {
+  for (const seed of seeds(3)) {
+    const scene = await Scene.start({ seed, bucket: { delayMs: 900 } })
+    await scene.acknowledgedWithin(20_000)
+    scene.leader.powerOff()
+    await scene.acknowledgedWithin(1000)
+    assert.ok((await scene.acknowledgedWithin(60_000)) > 0, `seed ${seed}`)
+  }
+})
+
+test('in a partition in which both servers reach the bucket, one of them leads for good', async () => {
+  for (const seed of seeds(10)) {
+    const scene = await Scene.start({ seed, bucket: near })
+    const { leader, follower, sim } = scene
+    sim.network.block(leader.id, follower.id)
+    sim.network.block(follower.id, leader.id)
+    assert.ok((await scene.acknowledgedWithin(pauseMs)) > 0, `seed ${seed}`)
+    const { leaders } = sim.oracle.counts
+    await scene.acknowledgedWithin(20_000)
+    assert.equal(sim.oracle.counts.leaders, leaders, `seed ${seed}`)
+    assert.equal(scene.servers.filter(({ leads }) => leads).length, 1, `seed ${seed}`)
+    sim.network.heal()
+    await scene.converges()
+  }
+})
+
+test('a server that has missed writes does not get the vote of the bucket', async () => {
+  for (const seed of seeds(3)) {
+    const scene = await Scene.start({ seed, bucket: near })
+    const { leader, follower } = scene
+    follower.powerOff()
+    assert.ok((await scene.acknowledgedWithin(pauseMs)) > 0, `seed ${seed}`)
+    leader.powerOff()
+    await follower.start()
+    assert.equal(await scene.acknowledgedWithin(20_000), 0, `seed ${seed}`)
+    await leader.start()
+    assert.ok((await scene.acknowledgedWithin(pauseMs)) > 0, `seed ${seed}`)
+    await scene.converges()
+  }
+})
+
+test('two servers keep their leader while the bucket is away, and one alone steps down', async () => {
+  const scene = await Scene.start({ seed: firstSeed, bucket: near })
+  const { sim, leader, follower } = scene
+  sim.network.isolate('bucket')
+  const { leaders } = sim.oracle.counts
+  assert.ok((await scene.acknowledgedWithin(30_000)) > 1000)
+  assert.equal(sim.oracle.counts.leaders, leaders)
+  follower.powerOff()
+  await scene.acknowledgedWithin(10_000)
+  assert.ok(!leader.leads)
+})
+
+test('a leader that writes and reads makes no request to the bucket while its follower answers', async () => {
+  const scene = await Scene.start({ seed: firstSeed, bucket: near })
+  const { sim } = scene
+  const before = sim.bucket?.requests
+  for (let second = 0; second < 60; second++) {
+    sim.clients.readSome()
+    await scene.acknowledgedWithin(1000)
+  }
+  assert.ok(sim.oracle.counts.reads > 50)
+  assert.equal(sim.bucket?.requests, before)
+})
