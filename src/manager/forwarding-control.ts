@@ -43,6 +43,7 @@ const names: Readonly<Record<keyof Control, true>> = {
   removeStack: true,
   acknowledgeProblem: true,
   noteBackup: true,
+  noteWitnessCheck: true,
   setBackupTarget: true,
   startBackup: true,
   restoreVolume: true,

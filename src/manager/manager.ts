@@ -55,6 +55,7 @@ import { createDataInspector, createOldDataMarker } from '../wire/calls/inspect-
 import type { WhyUnreachable } from './policy/reachable-manager.js'
 import { createRetiredFilesLoop } from './retired-files-loop.js'
 import { createVersionLoop } from './version-loop.js'
+import { createWitnessLoop } from './witness-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
 export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
@@ -170,6 +171,7 @@ export class Manager implements ManagerContext {
         members: this.members,
         credentials: options.credentials,
         whyUnreachable: options.whyUnreachable,
+        web: options.web,
         parts: this.parts,
       }
       const control = caller
@@ -458,6 +460,7 @@ export class Manager implements ManagerContext {
       createAcknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),
       createRoleLoop(this.members, this.nodeId),
+      createWitnessLoop(this.members, this.web, this.nodeId),
       createRootRotationLoop,
     ]
   }

@@ -1,3 +1,4 @@
+import { getBucketVoteState } from '../manager/policy/bucket-witness.js'
 import type { Node } from '../model/objects.js'
 import type { ManagerReader, ManagerStatus } from './backend.js'
 import type { SwarmState } from './schema/types.js'
@@ -25,5 +26,8 @@ export function countManagers(manager: ManagerReader): ManagerCount {
   const managers = listManagers(manager)
   const total = managers.length
   const reachable = managers.filter(({ status }) => status.reachability === 'reachable').length
-  return { total, reachable, spare: reachable - (Math.floor(total / 2) + 1) }
+  const bucketVote = getBucketVoteState(manager)
+  const bucketVotes = bucketVote === 'ready' ? 1 : 0
+  const quorum = Math.floor((total + bucketVotes) / 2) + 1
+  return { total, reachable, spare: reachable + bucketVotes - quorum, ...(bucketVote && { bucketVote }) }
 }

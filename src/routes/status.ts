@@ -311,8 +311,8 @@ function nodeTexts(nodes: SwarmState['downNodes'], state: NodeState): readonly s
   return nodes.map(({ hostname, nodeId }) => `node ${hostname === '' ? nodeId : hostname} is ${state}`)
 }
 
-const managersText = ({ reachable, total, spare }: ManagerCount) =>
-  `managers ${reachable} of ${total}, can lose ${spare <= 0 ? 'none' : spare}`
+const managersText = ({ reachable, total, spare, bucketVote }: ManagerCount) =>
+  `managers ${reachable} of ${total}${bucketVote === 'ready' ? ' and the bucket' : ''}, can lose ${spare <= 0 ? 'none' : spare}`
 
 export type Versions = SwarmState['versions']
 

@@ -133,7 +133,8 @@ function quorumAfter(difference: number): Omit<Preview, 'changes'> {
   if (managers === undefined) return {}
   const total = managers.total + difference
   if (total === 0) return { refusal: 'It is the only manager.' }
-  const spare = managers.reachable + difference - (Math.floor(total / 2) + 1)
+  const bucketVotes = total === 2 && managers.bucketVote !== undefined ? 1 : 0
+  const spare = managers.reachable + difference + bucketVotes - (Math.floor(total / 2) + 1)
   const text = `The swarm will have ${count(total, 'manager')}, and can lose ${spare <= 0 ? 'none' : spare}.`
   return spare <= 0 ? { warnings: [text] } : { notes: [text] }
 }

@@ -36,7 +36,7 @@ export function Sentence() {
       {nodeParts(downNodes, 'down')}
       {nodeParts(disconnectedNodes, 'disconnected')}
       {hasLeader && !isOneHost.value && (
-        <Part href="/ui/swarm">{`managers ${managers.reachable} of ${managers.total}, ${spareText(managers.spare)}`}</Part>
+        <Part href="/ui/swarm">{`managers ${managers.reachable} of ${managers.total}${managers.bucketVote === 'ready' ? ' and the bucket' : ''}, ${spareText(managers.spare)}`}</Part>
       )}
     </p>
   )

@@ -2,6 +2,8 @@
 // or joins the swarm, and which ones become managers. It does no I/O. `add.ts` runs the steps. A "destination" is a
 // host's SSH address, such as `admin@203.0.113.1`.
 import { isIP } from 'node:net'
+import { addWitnessCommand } from '../../model/cluster/bucket-witness.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
 import { formatContextUrl } from './context.js'
@@ -45,6 +47,8 @@ export interface AddInput {
   readonly dataPort: number
   /** Whether the swarm has `skep.encrypt=on`. Undefined if there is no swarm yet. */
   readonly isEncrypted: boolean | undefined
+  /** Whether the swarm has `skep.witness=bucket`. */
+  readonly hasBucketWitness: boolean
   /** False with `--no-encrypt`. */
   readonly encrypt: boolean
   readonly packages: readonly PackageFile[]
@@ -113,7 +117,8 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   }
 
   const managers = Math.max(1, nodes.filter(isVoter).length)
-  const promoted = input.onlyWorkers ? [] : choosePromoted(managers, listManagerCandidates(input, joiners))
+  const candidates = input.onlyWorkers ? [] : listManagerCandidates(input, joiners)
+  const promoted = choosePromoted(managers, candidates, input.hasBucketWitness)
   for (const candidate of promoted) steps.push({ ...candidate, kind: 'promote', text: 'become a manager' })
 
   if (first !== undefined && rebuild !== undefined) {
@@ -243,9 +248,15 @@ function listNotes(situation: Situation, managers: number): string[] {
     notes.push(
       `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
     )
-  if (managers < wantedManagers && nodes.length + newcomers.length >= wantedManagers)
+  const votes = managers + (situation.hasBucketWitness && managers === 2 ? 1 : 0)
+  if (votes < wantedManagers && nodes.length + newcomers.length >= wantedManagers)
     notes.push(
       'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
+    )
+  const second = nodes.length + newcomers.length === 2 ? joiners[0] : undefined
+  if (second !== undefined && !situation.hasBucketWitness && !situation.onlyWorkers)
+    notes.push(
+      `Two servers survive the loss of either if the S3 bucket of your backups casts a third vote. Run ${quoteCommand(addWitnessCommand)} and ${quoteCommand(argv('docker node promote', second.hostname))}. See docs/two-servers.md.`,
     )
 
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)

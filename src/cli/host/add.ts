@@ -2,12 +2,14 @@ import { Type } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { createContext } from '../../client/contexts.js'
 import { defaultDataPathPort } from '../../model/cluster/cluster-defaults.js'
+import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'
 import { call } from '../../routes/call.js'
 import { formatExamination, summarizeFindings } from '../doctor/command.js'
 import { pause } from '../env.js'
+import { awaitBucketVote } from '../label/command.js'
 import { findManagerIp, orderPromotions, planAdd, type AddInput, type AddStep } from './add-plan.js'
 import { examineContext, fetchNodeId, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
@@ -29,7 +31,7 @@ import {
 } from './swarm.js'
 
 type AddOptions = PlanOptions &
-  Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'isEncrypted' | 'rebuild'> & {
+  Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'isEncrypted' | 'hasBucketWitness' | 'rebuild'> & {
     /**
      * For `--restore`: where the backups of the lost swarm are, and the Docker context that will reach the rebuilt one.
      */
@@ -75,6 +77,7 @@ export class HostAdder {
     await this.#promote(input)
     await this.#perform(later.filter(({ kind }) => kind === 'data'))
     if (this.#manager === undefined) return 0
+    if (input.hasBucketWitness && this.#promotedIds.size > 0) await awaitBucketVote(this.#manager)
 
     const context = await examineContext(contextName)
     if (context !== undefined) {
@@ -153,6 +156,7 @@ export class HostAdder {
       nodes,
       dataPort,
       isEncrypted: swarm && wantsEncryption({ spec: swarm.Spec }),
+      hasBucketWitness: wantsBucketWitness(swarm && { spec: swarm.Spec }),
     }
   }
 
@@ -182,7 +186,8 @@ export class HostAdder {
         print(`${destination}: stays a worker: ${refusal}. To try again, add this host again`)
         const others = hosts.map((host) => host.destination).filter((other) => other !== destination)
         await this.#promote(await this.#examine(others))
-        return this.#avoidTwoManagers(manager)
+        if (!input.hasBucketWitness) await this.#avoidTwoManagers(manager)
+        return
       }
       this.#promotedIds.add(nodeId)
     }

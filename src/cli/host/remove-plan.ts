@@ -31,6 +31,8 @@ export interface RemoveInput {
   readonly host: HostInventory | string
   readonly drain: DrainPlan
   readonly short: ShortPath
+  /** Whether the swarm has `skep.witness=bucket`. */
+  readonly hasBucketWitness: boolean
   /** The manager that this command talks to. */
   readonly managerId: string
   readonly context: Omit<SshContext, 'swarmId'> | undefined
@@ -57,14 +59,15 @@ export function findNode(nodes: readonly NodeInventory[], name: string): NodeInv
 
 /** Decides what `skep host rm` does. It removes the node object last, so that a second run can still find the node. */
 export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
-  const { node, nodes, host, drain, short, managerId, context } = input
+  const { node, nodes, host, drain, short, managerId, context, hasBucketWitness } = input
   const { hostname } = node
   const others = nodes.filter(({ id }) => id !== node.id)
   const voters = others.filter(isVoter)
-  const promoted = choosePromoted(voters.length, [
-    ...others.filter(isBeingPromoted),
-    ...others.filter(isPromotable),
-  ])
+  const promoted = choosePromoted(
+    voters.length,
+    [...others.filter(isBeingPromoted), ...others.filter(isPromotable)],
+    hasBucketWitness,
+  )
   const managers = others.filter((other) => isManager(other) && other.isUp)
   const successor = managers.find(({ id }) => id === managerId) ?? managers[0] ?? promoted[0]
   const isMember = typeof host === 'object' && host.nodeId === node.id
@@ -138,6 +141,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       !hasLeft &&
       `${hostname} does not respond. If it comes back, run "docker swarm leave --force" there.`,
     voters.length + promoted.length === 2 &&
+      !hasBucketWitness &&
       'Two managers remain, and the swarm needs both. Add a host, or run "docker node demote NODE" for one of them.',
     `Take ${hostname} out of your DNS records and firewall rules. It keeps its packages, its volumes and its standalone containers.`,
   ]

@@ -22,7 +22,7 @@ export async function removeHost(
   contextName: string | undefined,
   options: PlanOptions,
 ): Promise<void> {
-  const { nodes } = await examineSwarm(manager)
+  const { nodes, hasBucketWitness } = await examineSwarm(manager)
   const found = findNode(nodes, name)
   const node = name.includes('@') ? { ...found, destination: name } : found
   const { id, hostname } = node
@@ -35,6 +35,7 @@ export async function removeHost(
     nodes,
     context,
     host: await examineNodeHost(node),
+    hasBucketWitness,
     managerId: await fetchNodeId(api),
     drain: await call(api, 'POST /skep/v1/nodes/{id}/drain/plan', {
       id,

@@ -60,6 +60,8 @@ export interface SwarmInventory {
   readonly nodes: readonly NodeInventory[]
   /** The problems of `skep status`, except those of services that need the upgrade of a worker. */
   readonly problems: readonly string[]
+  /** Whether the swarm has `skep.witness=bucket`. */
+  readonly hasBucketWitness: boolean
 }
 
 /**
@@ -68,7 +70,7 @@ export interface SwarmInventory {
  */
 export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise<SwarmInventory> {
   const signal = AbortSignal.timeout(waitTimeoutMs)
-  const { versions, problems } = await call(manager, 'GET /skep/v1/status', { signal })
+  const { versions, problems, managers } = await call(manager, 'GET /skep/v1/status', { signal })
   const nodes = (await call(manager, 'GET /nodes', { signal })).map((node): NodeInventory => {
     const { ID: id, Spec, Description, Status, ManagerStatus } = node
     const hostname = Description.Hostname ?? id
@@ -93,7 +95,11 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
   const others = problems.filter(
     ({ kind, services }) => !rolloutProblems.has(kind) || !services.some((name) => waiting.has(name)),
   )
-  return { nodes, problems: others.map(({ text }) => text) }
+  return {
+    nodes,
+    problems: others.map(({ text }) => text),
+    hasBucketWitness: managers.bucketVote !== undefined,
+  }
 }
 
 /** The kinds of problems that a task without a node causes. */
@@ -212,11 +218,16 @@ export const isPromotable = ({ role, isUp, isActive, promotion }: NodeInventory)
 
 /**
  * Returns the candidates to promote so that the swarm has three managers. If there are too few, it promotes none,
- * because two managers are less reliable than one. A swarm with no manager left still gets one.
+ * because two managers are less reliable than one, unless the bucket casts the third vote. A swarm with no manager left
+ * still gets one.
  */
-export function choosePromoted<T>(managers: number, candidates: readonly T[]): readonly T[] {
+export function choosePromoted<T>(
+  managers: number,
+  candidates: readonly T[],
+  hasBucketWitness: boolean,
+): readonly T[] {
   const lacking = Math.max(0, wantedManagers - managers)
-  if (candidates.length >= lacking) return candidates.slice(0, lacking)
+  if (candidates.length >= lacking || hasBucketWitness) return candidates.slice(0, lacking)
   return managers === 0 ? candidates.slice(0, 1) : []
 }
 

@@ -59,7 +59,7 @@ export function planUpgrade(
   const notes = [
     steps.length > 0 &&
       'Containers keep running. To be able to go back, back up the swarm first: see "skep backup --help".',
-    voters.length < 3 &&
+    voters.length < (swarm.hasBucketWitness ? 2 : 3) &&
       steps.some(({ isManager }) => isManager) &&
       'The swarm accepts no changes while a manager restarts.',
     voters.some(({ role }) => role === 'witness') &&

@@ -1,8 +1,8 @@
 import { Command } from 'commander'
+import { witnessLabel } from '../../model/cluster/bucket-witness.js'
 import { labelDefinitions, readLabel } from '../../model/labels/index.js'
-import type { DaemonClient } from '../../client/daemon-client.js'
 import { call, type Api } from '../../routes/call.js'
-import { pause } from '../env.js'
+import { env, pause } from '../env.js'
 import { formatOption, hostOption, collectRepeated } from '../flags.js'
 import { connect } from '../target.js'
 import { printUnwrapped } from '../output.js'
@@ -10,6 +10,7 @@ import { printUnwrapped } from '../output.js'
 type Labels = Readonly<Record<string, string>>
 
 const pollMs = 250
+const bucketVoteTimeoutMs = 60_000
 
 /** The help text of each swarm label, without the Markdown of its documentation. */
 const labelLines = [...labelDefinitions]
@@ -23,7 +24,7 @@ export const labelCommand = new Command('label')
   .summary('Set, remove or list labels of the swarm')
   .description(
     `Sets labels of the swarm, or lists them if there are no arguments. All other settings of the swarm stay as they are.
-For skep.encrypt, it waits until all nodes have switched.
+For skep.encrypt and skep.witness, it waits until the change has taken effect.
 
 Skep reads these labels:
 ${labelLines.join('\n')}`,
@@ -34,9 +35,14 @@ ${labelLines.join('\n')}`,
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, format }) => {
     const api = connect()
+    if (added.includes(`${witnessLabel}=bucket`)) await removeLostWitness(api)
     const labels = await relabelSwarm(api, added, rm)
-    if (rm.includes('skep.encrypt') || added.some((text) => text.startsWith('skep.encrypt=')))
-      for (const warning of await awaitEncryption(api)) console.error(`WARNING: ${warning}`)
+    const isChanged = (key: string) => rm.includes(key) || added.some((text) => text.startsWith(`${key}=`))
+    const warnings = [
+      ...(isChanged('skep.encrypt') ? await awaitEncryption(api) : []),
+      ...(isChanged(witnessLabel) ? await awaitBucketVote(api) : []),
+    ]
+    for (const warning of warnings) console.error(`WARNING: ${warning}`)
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) printUnwrapped(`${key}=${value}\n`)
   })
@@ -65,9 +71,40 @@ export async function awaitEncryption(api: Api): Promise<readonly string[]> {
   }
 }
 
+/** A witness whose object is lost never votes again. Removing the label lets the next one create a new witness. */
+async function removeLostWitness(api: Api): Promise<void> {
+  const { managers } = await call(api, 'GET /skep/v1/status')
+  if (managers.bucketVote !== 'lost') return
+  await relabelSwarm(api, [], [witnessLabel])
+  await awaitBucketVote(api)
+}
+
+/**
+ * Waits until both managers have tried the bucket's vote, or until it is gone.
+ * @returns a warning if the label is set, but the swarm does not have two managers.
+ * @throws {Error} if a manager cannot use the bucket, or does not respond. The swarm keeps trying.
+ */
+export async function awaitBucketVote(api: Api): Promise<readonly string[]> {
+  const untilMs = env.monotonicMs() + bucketVoteTimeoutMs
+  for (;;) {
+    const { managers, problems, acknowledged } = await call(api, 'GET /skep/v1/status')
+    const { bucketVote, total } = managers
+    if (bucketVote === 'ready' || bucketVote === undefined) return []
+    if (bucketVote === 'unused') {
+      const remedy = total === 1 ? '. Run "docker node promote NODE", or add a host' : ''
+      return [`the bucket votes only beside two managers, and the swarm has ${total}${remedy}`]
+    }
+    const problem = [...problems, ...acknowledged].find(({ kind }) => kind === 'no-spare-vote')
+    if (problem !== undefined) throw new Error(`the label is set, but ${problem.text}. See "skep status"`)
+    if (env.monotonicMs() > untilMs)
+      throw new Error('the label has changed, but the managers have not applied it yet. See "skep status"')
+    await pause(pollMs)
+  }
+}
+
 /** Changes the swarm's labels as `changedLabels` does, and returns all of them. */
 export async function relabelSwarm(
-  api: DaemonClient,
+  api: Api,
   added: readonly string[],
   removed: readonly string[],
 ): Promise<Labels> {

@@ -7,7 +7,7 @@ import { mapValues } from '../../env/own.js'
 import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
 import { isHookLabel, maskHookVariables } from '../../model/labels/hooks.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
-import type { Config, Meta, Service, User } from '../../model/objects.js'
+import type { BucketWitness, Config, Meta, Service, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
@@ -85,6 +85,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
         accessCa: _ca,
         backupTarget,
         formerBackupTarget: _left,
+        bucketWitness,
         notify: _url,
         notifyChannels: _urls,
         heartbeat: _heartbeat,
@@ -96,6 +97,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
         rootCa: { certPem: cluster.rootCa.certPem, lastForcedRotation: 0 },
         joinTokens: { worker: '', manager: '' },
         ...(backupTarget && { backupTarget: { url: hidden, credentials: '', key: '', image: '' } }),
+        ...(bucketWitness && { bucketWitness: withoutErrorTexts(bucketWitness) }),
       }),
     ),
     nodes: view.nodes,
@@ -254,4 +256,11 @@ const redactTask = memoize(({ ContainerSpec: container, LogDriver, ...task }: Ta
 function redactDriver({ Options, ...driver }: Driver): Driver {
   const names = Object.keys(Options ?? {})
   return { ...driver, ...(Options && { Options: Object.fromEntries(names.map((name) => [name, hidden])) }) }
+}
+
+/** The error of a request may name the bucket's address, which only administrators see. */
+function withoutErrorTexts(witness: BucketWitness): BucketWitness {
+  const error = 'an administrator can see why'
+  const checks = witness.checks.map((check) => (check.error === undefined ? check : { ...check, error }))
+  return { ...witness, checks }
 }

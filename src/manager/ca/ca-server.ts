@@ -20,6 +20,7 @@ import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { nanosPerMs } from '../../model/text/duration.js'
+import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
 import { getHostname, type Cluster, type Role } from '../../model/objects.js'
@@ -243,9 +244,16 @@ function checkEngineKind(view: Pick<View, 'clusters' | 'nodes'>, isSimulated: bo
 }
 
 /** Allows only one witness (a Raft voter without cluster state), because two could outvote the real managers. */
-function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
+function checkWitness(view: Pick<View, 'nodes' | 'clusters'>, role: Role): void {
   if (role !== 'manager') {
     throw clusterError('InvalidArgument', 'a witness joins with the token of a manager, not of a worker')
+  }
+  const cluster = getCluster(view)
+  if (wantsBucketWitness(cluster) || cluster?.bucketWitness !== undefined) {
+    throw clusterError(
+      'FailedPrecondition',
+      "the bucket is this swarm's witness: run `skep label --rm skep.witness` first",
+    )
   }
   const other = view.nodes.list().find(({ witness }) => witness === true)
   if (other !== undefined) {

@@ -1,5 +1,6 @@
 import type { NodeCredentials } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
+import type { Web } from '../../env/web.js'
 import { clusterError } from '../../model/errors.js'
 import type { Meta, Node, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -25,6 +26,8 @@ export interface ControlContext {
   readonly whyUnreachable?: WhyUnreachable
   /** Returns this manager's TLS credentials, which are needed to call an external CA. */
   readonly credentials?: () => NodeCredentials
+  /** If absent, the swarm refuses the label `skep.witness`, because it cannot test the bucket. */
+  readonly web?: Web
 }
 
 /** The hooks by which an optional feature, such as backups, extends the write API. */
@@ -55,6 +58,8 @@ export interface RaftMembers {
   has(nodeId: string): boolean
   /** Whether the reachable members would still form a quorum without this node. */
   canRemove(nodeId: string): boolean
+  /** Whether the bucket has a vote, and the reachable managers would form no quorum without it. */
+  needsBucketWitness(): boolean
 }
 
 /**
@@ -73,5 +78,6 @@ export function membersInStore({ view }: Pick<Store, 'view'>): RaftMembers {
   return {
     has: (nodeId) => isMember(view.nodes.get(nodeId)),
     canRemove: (nodeId) => view.nodes.list().some((node) => node.id !== nodeId && isMember(node)),
+    needsBucketWitness: () => false,
   }
 }

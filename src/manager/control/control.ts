@@ -19,6 +19,7 @@ import { acknowledgeProblem, noteBackup, updateSwarm } from './swarm.js'
 import { addUser, changeGrants, removeUser, uploadImage } from './users.js'
 import { cancelVolumeMove, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
+import { noteWitnessCheck } from './witness.js'
 import { removeStack } from './stacks/prune.js'
 
 export type ControlOptions = Partial<Omit<ControlContext, 'env' | 'store'>>
@@ -79,6 +80,7 @@ export function createControl(
     removeStack: (args) => removeStack(context, args),
     acknowledgeProblem: inTransaction(acknowledgeProblem),
     noteBackup: inTransaction(noteBackup),
+    noteWitnessCheck: inTransaction(noteWitnessCheck),
     setBackupTarget: lacksFeature,
     startBackup: lacksFeature,
     restoreVolume: lacksFeature,

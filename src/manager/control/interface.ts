@@ -11,6 +11,7 @@ import type {
   NodeRef,
   Service,
   VolumeRestore,
+  WitnessCheck,
 } from '../../model/objects.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type {
@@ -385,6 +386,11 @@ export interface Control {
   acknowledgeProblem(args: Omit<Acknowledgement, 'atMs'>): Promise<void>
   /** Records that a backup has just completed. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
+  /**
+   * Records whether a manager can use the bucket's vote. Does nothing if that witness has been replaced. Docker has no
+   * such call.
+   */
+  noteWitnessCheck(args: WitnessCheck & { readonly witnessId: string }): Promise<void>
   /**
    * Sets where backups are stored, and requests a backup of the swarm's state. Without `target`, turns backups off. The
    * caller must have tested the target. `isEmpty` says whether the target holds no backups yet, and is undefined if the

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/text/duration.js'
 import { checkLabels } from '../../model/labels/index.js'
+import { wantsBucketWitness, witnessLabel } from '../../model/cluster/bucket-witness.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { badRequest, badSpec, wrongState } from '../../model/errors.js'
@@ -18,6 +19,7 @@ import type { WriteArgs } from './interface.js'
 import { pruneBlacklist } from './nodes.js'
 import { planNextRootCa } from './root-ca.js'
 import { ensureAccessCa } from './users.js'
+import { checkWitnessLabel } from './witness.js'
 
 const hourNanos = 3600e9
 /** Shortest certificate lifetime. A node needs time to renew its certificate before it expires. */
@@ -30,8 +32,9 @@ type Args = WriteArgs<'updateSwarm'>
  * Behaviour: moby daemon/cluster/swarm.go.
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
-  const spec = normaliseSwarmSpec(keepEncryption(args.spec, requireCluster(context.store.view)))
+  const spec = normaliseSwarmSpec(keepSafeguards(args.spec, requireCluster(context.store.view)))
   validateSwarmSpec(withHiddenUrl(spec, requireCluster(context.store.view)).spec)
+  await checkWitnessLabel(context, spec)
   // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
   // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
@@ -61,10 +64,16 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** Some clients build a new spec without `Labels`, for example to rotate a token. That must not turn encryption off. */
-function keepEncryption(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
-  if (sent.Labels !== undefined || !wantsEncryption(cluster)) return sent
-  return { ...sent, Labels: { 'skep.encrypt': 'on' } }
+/**
+ * Some clients build a new spec without `Labels`, for example to rotate a token. That must not turn encryption off, or
+ * take the bucket's vote away.
+ */
+function keepSafeguards(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
+  if (sent.Labels !== undefined) return sent
+  const kept: Record<string, string> = {}
+  if (wantsEncryption(cluster)) kept['skep.encrypt'] = 'on'
+  if (wantsBucketWitness(cluster)) kept[witnessLabel] = 'bucket'
+  return Object.keys(kept).length === 0 ? sent : { ...sent, Labels: kept }
 }
 
 /** @throws {SwarmError} FailedPrecondition if encryption would cut a node off. */

@@ -1,7 +1,7 @@
 import type { NodeIdentity } from '../../ca/index.js'
 import type { RaftMembers } from '../control/context.js'
 import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
-import { clusterError, errorText } from '../../model/errors.js'
+import { clusterError, errorText, type SwarmError } from '../../model/errors.js'
 import { managerAddressPatch } from '../../model/nodes/node-address.js'
 import type { Node } from '../../model/objects.js'
 import {
@@ -22,6 +22,7 @@ export type MemberLog = Pick<
   | 'leadership'
   | 'addMember'
   | 'addWitness'
+  | 'addPassiveWitness'
   | 'promoteMember'
   | 'updateMember'
   | 'removeMember'
@@ -44,6 +45,7 @@ export class ManagerMembers implements RaftMembers {
   #reported: ReadonlyMap<string, Reachability> = new Map()
 
   #onJoined: () => void = () => undefined
+  #onChanged: () => void = () => undefined
 
   constructor(raft: MemberLog, store: Store) {
     this.#raft = raft
@@ -55,6 +57,12 @@ export class ManagerMembers implements RaftMembers {
     this.#onJoined = listener
   }
 
+  /** Sets the callback that runs after this leader changes the members in any way. Replaces any previous callback. */
+  onChanged(listener: () => void): void {
+    this.#onChanged = listener
+  }
+
+  /** Lists the members that are nodes, so not the bucket. */
   list(): readonly ManagerMember[] {
     return this.#raft.status().members.flatMap((member) => {
       const context = decodeMemberContext(member.context)
@@ -85,9 +93,33 @@ export class ManagerMembers implements RaftMembers {
   canRemove(nodeId: string): boolean {
     const member = this.find(nodeId)
     if (member === undefined || member.kind === 'learner') return true
-    const others = this.list().filter((other) => other.kind !== 'learner' && other.nodeId !== nodeId)
-    const reachable = others.filter(({ active }) => active === true)
-    return others.length > 0 && reachable.length >= Math.floor(others.length / 2) + 1
+    return hasQuorum(this.list().filter((other) => other.nodeId !== nodeId))
+  }
+
+  /** The member ID of the witness in the bucket, if it has a vote. */
+  get bucketWitnessId(): string | undefined {
+    return this.#raft.status().members.find(({ isPassive }) => isPassive)?.id
+  }
+
+  needsBucketWitness(): boolean {
+    return this.bucketWitnessId !== undefined && !hasQuorum(this.list())
+  }
+
+  wasRemoved(memberId: string): boolean {
+    return this.#raft.status().removedIds.includes(memberId)
+  }
+
+  /** Gives the bucket a vote. The witness's object must exist. */
+  addBucketWitness(memberId: string): Promise<void> {
+    return this.#changing(this.#raft.addPassiveWitness(memberId))
+  }
+
+  /** Takes the bucket's vote away, if it has one. @throws {SwarmError} FailedPrecondition if that would lose the quorum. */
+  async removeBucketWitness(): Promise<void> {
+    const id = this.bucketWitnessId
+    if (id === undefined) return
+    if (this.needsBucketWitness()) throw quorumError()
+    await this.#changing(this.#raft.removeMember(id))
   }
 
   /** Returns the manager status for `docker node ls`, or undefined if the node is not a Raft member. */
@@ -167,12 +199,9 @@ export class ManagerMembers implements RaftMembers {
   async remove(nodeId: string): Promise<void> {
     const member = this.find(nodeId)
     if (member === undefined) return
-    if (!this.canRemove(nodeId)) {
-      throw clusterError(
-        'FailedPrecondition',
-        'raft: member cannot be removed, because removing it may result in loss of quorum',
-      )
-    }
+    if (!this.canRemove(nodeId)) throw quorumError()
+    // The bucket goes first if it can. Otherwise the last manager would need it for every write, and it may be away.
+    if (member.kind === 'voter' && !this.needsBucketWitness()) await this.removeBucketWitness()
     await this.#changing(this.#raft.removeMember(member.id))
   }
 
@@ -227,7 +256,21 @@ export class ManagerMembers implements RaftMembers {
       if (!(error instanceof MembershipError)) throw error
       throw clusterError('Unavailable', `raft: ${error.message}`, { cause: error })
     }
+    this.#onChanged()
   }
+}
+
+/** Whether a majority of the voters among `members` is reachable. */
+function hasQuorum(members: readonly MemberStatus[]): boolean {
+  const voters = members.filter(({ kind }) => kind === 'voter')
+  return voters.filter(({ active }) => active === true).length > voters.length / 2
+}
+
+function quorumError(): SwarmError {
+  return clusterError(
+    'FailedPrecondition',
+    'raft: member cannot be removed, because removing it may result in loss of quorum',
+  )
 }
 
 /**

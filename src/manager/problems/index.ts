@@ -32,6 +32,7 @@ import { findListeningProblems } from './ports.js'
 import type { Findings, Problem, ProblemFacts, Warning } from './problem.js'
 import { findServiceProblems, findStoppingWarnings } from './services.js'
 import { findExpiryWarnings } from './users.js'
+import { findWitnessProblems } from './witness.js'
 
 export { getConfirmedPhase } from '../policy/encryption.js'
 
@@ -75,7 +76,7 @@ export function findProblems(facts: ProblemFacts, scope = everything): Problems 
 
   if (!facts.hasLeader) {
     // The view may be stale, and the swarm would refuse each suggested command.
-    const noLeader = noLeaderProblem(listSilentManagers(facts))
+    const noLeader = noLeaderProblem(listSilentManagers(facts), getCluster(view)?.bucketWitness !== undefined)
     const blocked = open.map((problem) => ({ ...problem, remedies: [], blockedBy: noLeader.id }))
     return { open: [noLeader, ...blocked], acknowledged, warnings: [] }
   }
@@ -115,6 +116,7 @@ function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings>
 
   checkSwarm(() => ({ problems: findLoopProblems(facts) }))
   checkSwarm(() => ({ problems: findNodeProblems(facts) }))
+  checkSwarm(() => findWitnessProblems(facts))
   checkSwarm(() => ({ problems: findNetworkProblems(facts) }))
   checkSwarm(() => ({ problems: findSimulatedNodeProblems(view) }))
   checkSwarm(() => ({ problems: findDroppedDataProblems(view, services) }))

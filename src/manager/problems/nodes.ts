@@ -34,8 +34,12 @@ import {
   type Warning,
 } from './problem.js'
 
+const bucketRemedy = {
+  text: "One manager is enough if it can use the bucket, and has the latest changes. 'journalctl -u skepd' says what this one lacks.",
+}
+
 /** @param suspects the managers that may be missing, as `nodeArgument` names them. */
-export function noLeaderProblem(suspects: readonly string[] = []): Problem {
+export function noLeaderProblem(suspects: readonly string[] = [], hasBucketWitness = false): Problem {
   const check = suspects.length === 0 ? '' : ` (check ${suspects.join(', ')})`
   return {
     id: problemId('no-leader'),
@@ -43,6 +47,7 @@ export function noLeaderProblem(suspects: readonly string[] = []): Problem {
     text: 'the swarm has no leader, and accepts no changes',
     remedies: [
       { text: `Start the missing managers${check}, or repair the network between them.` },
+      ...(hasBucketWitness ? [bucketRemedy] : []),
       { text: "If a majority of them is lost forever, see 'skep swarm recover --help'." },
     ],
     services: [],

@@ -57,6 +57,7 @@ export async function stageNode(
     const options = { keys, identity, state, isBootstrapping: true, onRemoved: ignore, onUnsupported: ignore }
     const raftStore = await RaftStore.open(env, directory, {
       ...options,
+      noteWitnessCheck: () => Promise.resolve(),
       onFatal: (error) => env.crash(error),
     })
     try {

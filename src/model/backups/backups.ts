@@ -110,6 +110,15 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
   }
 }
 
+/** Returns the number of the target's current key, as `repositoryAccess` counts. */
+export const getKeyGeneration = (target: BackupTarget | undefined): number => target?.former?.length ?? 0
+
+/** Returns the directory with the bucket's votes, in restic's syntax, and the key that signs them. */
+export function getWitnessAccess(target: BackupTarget, generation: number) {
+  const { url, path, password } = repositoryAccess(target, 'witness', generation)
+  return { url: `${url}/${path}`, key: password }
+}
+
 /**
  * Returns restic's name for a repository. A REST server allows two levels of directories, and may need one for the
  * user. For a REST server, Skep therefore joins its own directory names with dots, as in `key-3fa2b1c4.stacks.shop`.

@@ -35,7 +35,10 @@ export interface FeatureGate {
 export const crashesFeature: FeatureGate = { since: 2, title: 'the list of crashes', tables: ['crashes'] }
 
 /** The tables and writes added after the first release. */
-export const features: readonly FeatureGate[] = [crashesFeature]
+export const features: readonly FeatureGate[] = [
+  crashesFeature,
+  { since: 2, title: "the bucket's vote", writes: ['noteWitnessCheck'] },
+]
 
 const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): FeatureGate[] =>
   since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],

@@ -135,6 +135,12 @@ export const labelTable = {
     isInternal: true,
     doc: 'Whether [simulated and real nodes](simulated.md#simulated-and-real-nodes) may share the swarm',
   },
+  'skep.witness': {
+    ...ofSwarm,
+    since: 2,
+    value: oneOf('bucket'),
+    doc: 'Lets the bucket of the backups [cast the third vote](witness.md#the-bucket-as-a-witness) beside two managers',
+  },
 
   'skep.affinity': {
     ...ofService,

@@ -50,6 +50,8 @@ export interface Cluster extends Meta {
    * swarm may still be running.
    */
   readonly awaitsTakeOver?: true
+  /** Present while the backup target has a vote in Raft, or is gaining or losing it. Since cluster version 2. */
+  readonly bucketWitness?: BucketWitness
   /** The problems that a user has accepted. Never empty. */
   readonly acknowledgements?: readonly Acknowledgement[]
   /** The errors of the leader's control loops. Never empty. */
@@ -78,6 +80,25 @@ export interface RootRotation {
   readonly keyPem?: string
   /** The new root certificate, signed by the current root. Certificates issued by the new CA then chain to both. */
   readonly crossSignedPem: string
+}
+
+/** The witness that the label `skep.witness=bucket` asks for. */
+export interface BucketWitness {
+  /** Its member ID in Raft, which is also the name of its object. */
+  readonly id: string
+  /** The key of the backup target that signs the object. See `repositoryAccess`. */
+  readonly generation: number
+  /** The last result of each manager. */
+  readonly checks: readonly WitnessCheck[]
+}
+
+/** Whether a manager can use the bucket's vote. */
+export interface WitnessCheck {
+  readonly nodeId: string
+  /** Absent if it can. */
+  readonly error?: string
+  /** Set if the object is missing, forged or outdated. Only a new witness ends such an error. */
+  readonly isLost?: true
 }
 
 /** A channel for notifications, and what the leader has sent to it. */

@@ -35,6 +35,7 @@ const problemTraits = {
   'internal-error': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'node-down': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'manager-unreachable': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
+  'no-spare-vote': { deployment: 'ignores', acknowledgement: 'lasts', needsAction: true },
   'node-simulated': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'disk-pressure': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   encryption: { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },

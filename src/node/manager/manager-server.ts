@@ -116,7 +116,13 @@ export class ManagerServer {
     try {
       await options.onBound(state)
       const isBootstrapping = bootstrap !== undefined
-      const raftStore = await RaftStore.open(env, directory, { ...options, state, isBootstrapping })
+      const raftStore = await RaftStore.open(env, directory, {
+        ...options,
+        state,
+        isBootstrapping,
+        noteWitnessCheck: (check) =>
+          running()?.manager.control.noteWitnessCheck(check) ?? Promise.reject(noLeaderError('Unavailable')),
+      })
       const getCallee: CalleeOf = (nodeId) => {
         const node = raftStore.store.view.nodes.get(nodeId)
         return tunnels.getCallee(nodeId, node === undefined ? nodeId : getHostname(node))

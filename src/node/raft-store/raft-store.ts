@@ -18,11 +18,13 @@ import {
   type MemberContext,
   type StateMachine,
 } from '../../raft/index.js'
+import { BucketTransport } from '../../raft/bucket/index.js'
 import { PeerTransport } from '../../raft/transport/index.js'
 import { ObjectPersistence, encodeSnapshot } from '../../store/persistence.js'
 import { Store } from '../../store/store.js'
 import { checkSupported, UnsupportedStateError } from '../../store/unsupported.js'
 import { databaseFailure } from '../membership/damage.js'
+import { connectBucketWitness, type NoteWitnessCheck } from './bucket-witness.js'
 import { DataKeyRotation, createDataSealer } from './data-key-rotation.js'
 import { openManagerDatabase, type ManagerDatabase } from './manager-database.js'
 import { dialMember } from './raft-dial.js'
@@ -41,6 +43,7 @@ export interface RaftStoreOptions {
   readonly onUnsupported: (error: Error) => void
   /** Called when Raft has stopped, because it could not write or apply its log. It acknowledges nothing more. */
   readonly onFatal: (error: Error) => void
+  readonly noteWitnessCheck: NoteWitnessCheck
   /** How much of the ballast (reserved disk space) a write may free on a full disk. See `IoEnv.openDatabase`. */
   readonly ballastFraction?: number
 }
@@ -49,6 +52,7 @@ interface Parts {
   readonly store: Store
   readonly raft: RaftDriver
   readonly transport: PeerTransport
+  readonly bucketTransport: BucketTransport
   readonly events: EventLog
   readonly files: SealedFiles
   readonly db: Database
@@ -68,6 +72,7 @@ export class RaftStore {
   readonly files: SealedFiles
   readonly keyRotation: DataKeyRotation
   readonly #env: IoEnv
+  readonly #bucketTransport: BucketTransport
   readonly #db: Database
   readonly #persistence: ObjectPersistence
 
@@ -78,6 +83,7 @@ export class RaftStore {
     this.transport = parts.transport
     this.events = parts.events
     this.files = parts.files
+    this.#bucketTransport = parts.bucketTransport
     this.#db = parts.db
     this.#persistence = parts.persistence
     this.keyRotation = parts.keyRotation
@@ -98,7 +104,7 @@ export class RaftStore {
       options.ballastFraction,
     )
     try {
-      return new RaftStore(env, await openParts(env, database, sealer, options))
+      return new RaftStore(env, await openParts(env, directory, database, sealer, options))
     } catch (error) {
       await database.db.close()
       throw databaseFailure(path, error)
@@ -155,6 +161,7 @@ export class RaftStore {
     await this.keyRotation.stop()
     await this.raft.stop()
     this.transport.stop()
+    await this.#bucketTransport.stop()
     try {
       await this.#persistence.stop()
     } finally {
@@ -165,6 +172,7 @@ export class RaftStore {
 
 async function openParts(
   env: IoEnv,
+  directory: SwarmDirectory,
   { db, stored, events, log: storage, logState }: ManagerDatabase,
   sealer: Sealer,
   {
@@ -175,6 +183,7 @@ async function openParts(
     onRemoved,
     onUnsupported,
     onFatal,
+    noteWitnessCheck,
     ballastFraction,
   }: RaftStoreOptions,
 ): Promise<Parts> {
@@ -196,6 +205,10 @@ async function openParts(
     dial: dialMember(env, keys),
     nodeIdOf: (other) => decodeMemberContext(other)?.nodeId,
     onRemoved,
+  })
+  const bucketTransport = new BucketTransport(env, transport, {
+    ...connectBucketWitness(env, directory, store, { nodeId: identity.nodeId, noteCheck: noteWitnessCheck }),
+    receive: (replies) => log.raft?.receive(replies),
   })
   store.watch((commit) => events.onCommit(commit))
   const onPersisted = (index: number) => {
@@ -221,7 +234,7 @@ async function openParts(
     id,
     storage,
     stateMachine: createStateMachine(env, store, persistence, onUnsupported),
-    transport,
+    transport: bucketTransport,
     ...(isBootstrapping && { bootstrap: { context: context() } }),
     // Raft must not continue: it could acknowledge entries that are not on disk, or let members diverge.
     onFatal: (error) => {
@@ -233,7 +246,7 @@ async function openParts(
   log.raft = raft
   const files = new SealedFiles(env.files, dirname(db.path), sealer)
   const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence, files])
-  return { store, raft, transport, events, files, db, persistence, keyRotation }
+  return { store, raft, transport, bucketTransport, events, files, db, persistence, keyRotation }
 }
 
 function createSealer({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {

@@ -1,4 +1,5 @@
 import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
+import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
 import { withHiddenUrl } from '../../model/cluster/notify-url.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
@@ -48,6 +49,8 @@ export function planInit(request: SwarmInitRequest): InitPlan {
 function checkSettings(spec: SwarmSpec): void {
   try {
     validateSwarmSpec(withHiddenUrl(spec).spec)
+    if (wantsBucketWitness({ spec }))
+      throw new Error('skep.witness=bucket needs a backup target, so set it later')
   } catch (error) {
     throw badRequest(`error updating cluster settings: ${errorText(error)}`, error)
   }

@@ -5,6 +5,7 @@ const meanings: Readonly<Record<ProblemKind, string>> = {
   'internal-error': 'a bug keeps Skep from processing one object',
   'node-down': 'a node is down',
   'manager-unreachable': 'a manager runs its tasks, but does not vote',
+  'no-spare-vote': 'a manager cannot use the bucket that casts the third vote',
   'node-simulated': 'a node only simulates its tasks, but others are real',
   'disk-pressure': "a node's disk is almost full",
   encryption: 'a node lacks WireGuard, or the swarm cannot finish switching its encryption',

@@ -1,5 +1,6 @@
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
+import { bucketVoteStates } from '../../model/cluster/bucket-witness.js'
 import { encryptionPhases } from '../../model/networks/encryption.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { nodeRef } from './objects.js'
@@ -116,6 +117,12 @@ const ManagerCountSchema = responseStruct(
     reachable: int64('Managers that respond.'),
     spare: int64(
       'How many more managers the swarm can lose and still accept changes. Below 0 if it accepts none now.',
+    ),
+    bucketVote: optional(
+      openEnum(
+        bucketVoteStates,
+        'With the label `skep.witness=bucket`: whether the bucket can cast the third vote. It is `unused` unless the swarm has two managers. If it is `lost`, remove the label, and set it again once this field is gone. `spare` counts the vote if it is `ready`.',
+      ),
     ),
   },
   'How many managers the swarm has, and how many of them it can lose.',

@@ -95,16 +95,9 @@ const before: Readonly<Record<string, string>> = {
   'docs/reference/deployments.md': withService,
   'docs/reference/hardening.md': `docker swarm init
     echo abc | docker secret create db-password -`,
-  // The witness gets its own network, because it listens on the same port as the manager.
   'docs/reference/hooks.md': 'docker swarm init',
   'docs/reference/install.md': `${addNode2}
-    echo abc | docker config create site.yml -
-    ip netns add witness
-    ip link add witness up type veth peer name eth0 netns witness
-    ip addr add 10.202.0.1/24 dev witness
-    ip -n witness addr add 10.202.0.2/24 dev eth0
-    ip -n witness link set eth0 up
-    ip -n witness route add default via 10.202.0.1`,
+    echo abc | docker config create site.yml -`,
   'docs/reference/labels.md': 'docker swarm init',
   'docs/reference/networks.md': 'docker swarm init',
   'docs/reference/placement.md': `${addNode2}
@@ -115,6 +108,14 @@ const before: Readonly<Record<string, string>> = {
   'docs/reference/simulated.md': 'docker swarm init',
   'docs/reference/users.md': 'docker swarm init',
   'docs/reference/volumes.md': 'docker swarm init',
+  // The witness gets its own network, because it listens on the same port as the manager.
+  'docs/reference/witness.md': `${addNode2}
+    ip netns add witness
+    ip link add witness up type veth peer name eth0 netns witness
+    ip addr add 10.202.0.1/24 dev witness
+    ip -n witness addr add 10.202.0.2/24 dev eth0
+    ip -n witness link set eth0 up
+    ip -n witness route add default via 10.202.0.1`,
 }
 
 /** Text that the test replaces in the commands and outputs of a page: placeholders, other hosts, and sizes. */
@@ -135,8 +136,8 @@ const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/updates.md': { 'alice@laptop': '…@…' },
   // A drain stands in for the loss of the node.
   'docs/volumes.md': { '$ skep volume forget': '$ skep drain node-2 >/dev/null 2>&1; skep volume forget' },
-  'docs/reference/install.md': {
-    ' NODE': ' node-2',
+  'docs/reference/install.md': { ' NODE': ' node-2' },
+  'docs/reference/witness.md': {
     '$ skep': '$ nsenter --net=/run/netns/witness skep',
     TOKEN: '$(docker swarm join-token -q manager)',
   },
@@ -185,6 +186,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'unit/features/backups/routes': ['skep backup history'],
   'e2e/backups/targets': ['restic forget --host', 'restic repair snapshots'],
   'sim/cluster/notifications': ['skep label skep.notify.heartbeat'],
+  'e2e/cluster/bucket-witness': ['skep label skep.witness'],
   'e2e/backups/backups': ['restic list snapshots'],
   'e2e/cli/daily-work': [
     'skep logs',

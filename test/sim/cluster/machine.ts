@@ -1,4 +1,5 @@
 import type { Env } from '../../../src/env/env.js'
+import type { Web } from '../../../src/env/web.js'
 import type { IoEnv } from '../../../src/env/io.js'
 import type { Logger } from '../../../src/env/log.js'
 import { backupCalls } from '../../../src/features/backups/calls.js'
@@ -50,6 +51,8 @@ export class Machine {
   newExecutor = (): Executor => new SimExecutor(this.engine)
   newDataPath = () => simulatedNetwork
   bucket: SimulatedBucket | undefined
+  /** Replaces the network's servers for this machine. */
+  web: Web | undefined
   /** Stands in for the command of `skep.backup.before`, which a simulated container cannot run. */
   onCommand: (() => void) | undefined
   /** A loop survives an unexpected error, so only this shows the bug. */
@@ -125,7 +128,7 @@ export class Machine {
       ...this.#env(life),
       ...this.disk.mount(life),
       network: this.#network.attach(this.address, life),
-      web: whileAlive(life, this.#network.web),
+      web: whileAlive(life, this.web ?? this.#network.web),
       crash: (error) => this.#world.fail(error),
     }
     await (this.witness === undefined ? this.#startNode(env, life) : this.#startWitness(env, life))

@@ -84,6 +84,7 @@ describe('the plan of skep host add', () => {
       packages,
       dataPort: 4789,
       isEncrypted: nodes.length === 0 ? undefined : true,
+      hasBucketWitness: false,
       encrypt: true,
       newContext,
       advertiseAddr: undefined,
@@ -165,6 +166,18 @@ describe('the plan of skep host add', () => {
       assert.match(text, /docker node promote/)
     }
     assert.equal(plan([member(2)], [leader, node(2, 'worker')], { onlyWorkers: true }).kinds, 'label h2')
+  })
+
+  test("it suggests the bucket's vote for the second server, and makes that one a manager if the label is set", () => {
+    const suggestion = /skep label skep.witness=bucket.*docker node promote host-2/
+    assert.match(plan([host(2)], [leader]).text, suggestion)
+    assert.match(plan([host(1), host(2)]).text, suggestion)
+    assert.doesNotMatch(plan([host(1), host(2), host(3)]).text, /witness/)
+    assert.doesNotMatch(plan([host(2)], [leader], { onlyWorkers: true }).text, /witness/)
+
+    const { kinds, text } = plan([host(2)], [leader], { hasBucketWitness: true })
+    assert.match(kinds, /join h2, promote h2$/)
+    assert.doesNotMatch(text, /witness|node promote/)
   })
 
   test('a refused node gets another try whenever it is named', () => {
@@ -342,6 +355,7 @@ describe('the plan of skep host rm', () => {
     const { steps, notes, obstacles } = planRemove({
       node: leaving,
       nodes: [leaving, ...others],
+      hasBucketWitness: false,
       ...defaults,
       ...more,
     })
@@ -433,7 +447,7 @@ describe('the plan of skep host upgrade', () => {
     problems: string[] = [],
   ) => {
     const hosts = new Map([['id1', first], ...[2, 3, 4].map((n) => [`id${n}`, member(n)] as const)])
-    return planUpgrade({ nodes: swarm, problems }, hosts, packages, '1.1.0')
+    return planUpgrade({ nodes: swarm, problems, hasBucketWitness: false }, hosts, packages, '1.1.0')
   }
   const changed = (at: number, facts: Partial<NodeInventory>) =>
     nodes.map((one, index) => (index === at ? { ...one, ...facts } : one))
@@ -468,7 +482,11 @@ describe('the plan of skep host upgrade', () => {
     const [step] = plan(nodes).steps
     assert.ok(step)
     const lack = (facts: Partial<NodeInventory>, problems: string[] = []) =>
-      explainWhyNotUpgraded(step.nodeId, '1.1.0', { nodes: changed(2, facts), problems })
+      explainWhyNotUpgraded(step.nodeId, '1.1.0', {
+        nodes: changed(2, facts),
+        problems,
+        hasBucketWitness: false,
+      })
     assert.equal(lack({}), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0', isUp: false }), 'the node is not back with 1.1.0')
     assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')

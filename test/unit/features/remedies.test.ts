@@ -65,6 +65,7 @@ function writeTroubles(tx: Tx, name: string): void {
   })
   const down = addNode('down', { status: { state: 'down', message: name, addr: '' } })
   addNode('manager', { role: 'manager' })
+  addNode('reachable', { role: 'manager', spec: { Role: 'manager' } })
   addNode('clear', { dataPath: { addr: '10.0.0.2' } })
   addNode('simulated', { dataPath: { addr: '', simulated: true } })
   addNode('full', { diskPressure: { level: 'full', path: name, resource: 'bytes', total: 1e9 } })
@@ -72,7 +73,8 @@ function writeTroubles(tx: Tx, name: string): void {
     backupTarget: { url: name, credentials: '', key: '', image: name },
     notify: { url: 'https://chat.test', count: 0, announced: [], error: name },
     keyRotation: { startedAtMs: 0, step: 'swarm' },
-    spec: { Labels: { 'skep.encrypt': 'on' } },
+    spec: { Labels: { 'skep.encrypt': 'on', 'skep.witness': 'bucket' } },
+    bucketWitness: { id: 'w', generation: 0, checks: [{ nodeId: 'reachable', error: name }] },
     loopErrors: ['wait', 'up', name].map((key) => ({ loop: name, key, error: name })),
   })
   tx.create('clusters', newObject(cluster))
@@ -203,7 +205,7 @@ function writeTroubles(tx: Tx, name: string): void {
 async function problemsWith(name: string): Promise<readonly Problem[]> {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => writeTroubles(tx, name))
-  const managerStatus = () => ({ reachability: 'unreachable' })
+  const managerStatus = ({ id }: Node) => ({ reachability: id === 'reachable' ? id : 'unreachable' })
   const facts = { parts: managerParts, view: store.view, nowMs: 0, unixMs: 0, managerStatus }
   const [noLeader = assert.fail()] = findProblems({ ...facts, hasLeader: false }).open
   return [noLeader, ...findProblems({ ...facts, hasLeader: true }).open]

@@ -1,6 +1,7 @@
 // The store transactions behind the backup commands: set the backup target, request a backup, and begin a restore. A
 // restore is recorded as a volume move whose files come from a snapshot.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import type { WriteArgs } from '../../../manager/control/interface.js'
@@ -19,7 +20,13 @@ import {
 import { hasReturned, describeOutage } from '../../../manager/data/leases.js'
 import { findActiveMove, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
-import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
+import {
+  getKeyGeneration,
+  getWitnessAccess,
+  isLeftOut,
+  snapshotPath,
+} from '../../../model/backups/backups.js'
+import { removeWitnessCommand, wantsBucketWitness } from '../../../model/cluster/bucket-witness.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
@@ -33,8 +40,16 @@ import {
   volumeKey,
 } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
-import { getHostname, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
+import {
+  getHostname,
+  type BackupTarget,
+  type Cluster,
+  type LocalVolume,
+  type Node,
+  type VolumeMove,
+} from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
+import { quoteCommand } from '../../../model/text/shell.js'
 import { restoredNamePattern } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
@@ -68,8 +83,10 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
   const isCopy = isEmpty !== true && before?.key === target?.key
   const former =
     target?.former ?? (rotated?.url === target?.url ? rotated : isCopy ? before : undefined)?.former
+  const after = target && { ...target, ...(former && { former }), setAtMs: tx.nowMs }
+  mustKeepWitness(requireCluster(tx), after)
   tx.update('clusters', swarmId, {
-    backupTarget: target && { ...target, ...(former && { former }), setAtMs: tx.nowMs },
+    backupTarget: after,
     // Keep the earlier keys even if the new target does not need them, because the swarm may have their only copy.
     formerBackupTarget: former ? undefined : rotated,
   })
@@ -81,6 +98,22 @@ export function writeBackupTarget(tx: Tx, { target, isEmpty, takesOver }: Target
     for (const { id, isCatalogued } of tx.localVolumes.list())
       if (isCatalogued) tx.update('localVolumes', id, { isCatalogued: undefined })
   if (target !== undefined) requestBackup(tx, swarmPlan)
+}
+
+/**
+ * Refuses a target in which the managers would not find the bucket's votes. New credentials and a rotated key are fine.
+ * @throws {SwarmError} FailedPrecondition.
+ */
+function mustKeepWitness(cluster: Cluster, after: BackupTarget | undefined): void {
+  const { backupTarget: before, bucketWitness, awaitsTakeOver } = cluster
+  const isInUse = wantsBucketWitness(cluster) || bucketWitness !== undefined
+  if (before === undefined || !isInUse || awaitsTakeOver === true) return
+  const generation = bucketWitness?.generation ?? getKeyGeneration(before)
+  if (after && isDeepStrictEqual(getWitnessAccess(after, generation), getWitnessAccess(before, generation)))
+    return
+  throw wrongState(
+    `the backup target is also the swarm's witness: run ${quoteCommand(removeWitnessCommand)} first`,
+  )
 }
 
 /** Lets a restored swarm write to its backup target (`skep backup take-over`). */

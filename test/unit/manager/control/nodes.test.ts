@@ -65,7 +65,11 @@ test('a demotion is refused if Raft would lose its quorum', async () => {
   const members = new Set(['m1', 'm2'])
   let canRemove = false
   const f = new Fixture({
-    members: { has: (id) => members.has(id), canRemove: (id) => !members.has(id) || canRemove },
+    members: {
+      has: (id) => members.has(id),
+      needsBucketWitness: () => false,
+      canRemove: (id) => !members.has(id) || canRemove,
+    },
   })
   await f.addNode('m1', manager)
   const demote = (id: string) =>
@@ -109,7 +113,9 @@ test('without Raft, all nodes with the manager role count as members', async () 
 })
 
 test('a witness cannot be demoted and gets no tasks', async () => {
-  const f = new Fixture({ members: { has: () => true, canRemove: () => true } })
+  const f = new Fixture({
+    members: { has: () => true, needsBucketWitness: () => false, canRemove: () => true },
+  })
   const spec = { Role: 'manager', Availability: 'drain', Labels: {} }
   await f.addNode('m1', manager)
   await f.addNode('w1', { ...manager, witness: true, spec })
@@ -139,7 +145,9 @@ test('a witness cannot be demoted and gets no tasks', async () => {
 
 test('a witness can be removed when it is down and the quorum does not need it', async () => {
   let canRemove = false
-  const f = new Fixture({ members: { has: () => true, canRemove: () => canRemove } })
+  const f = new Fixture({
+    members: { has: () => true, needsBucketWitness: () => false, canRemove: () => canRemove },
+  })
   const down = { state: 'down', message: '', addr: '' } as const
   await f.addNode('w1', { ...manager, witness: true, status: { ...down, state: 'ready' } })
   const remove = (force: boolean) => f.control.removeNode({ id: 'w1', force })

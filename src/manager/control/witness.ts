@@ -1,0 +1,57 @@
+// The writes that concern the bucket's vote: the label `skep.witness`, and the managers' checks of the bucket.
+import { isDeepStrictEqual } from 'node:util'
+import { getKeyGeneration } from '../../model/backups/backups.js'
+import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
+import { requireCluster } from '../../model/cluster/cluster-of.js'
+import { errorText, wrongState } from '../../model/errors.js'
+import { getHostname } from '../../model/objects.js'
+import type { SwarmSpec } from '../../model/spec/index.js'
+import { probeStore } from '../../raft/bucket/index.js'
+import type { Tx } from '../../store/store.js'
+import { WitnessLocator } from '../witness/location.js'
+import type { ControlContext } from './context.js'
+import type { WriteArgs } from './interface.js'
+
+/**
+ * Checks a spec that sets or removes the label `skep.witness`. It tests the bucket, so it runs outside the transaction.
+ * @throws {SwarmError} FailedPrecondition if the bucket cannot vote, or the swarm cannot do without its vote.
+ */
+export async function checkWitnessLabel(context: ControlContext, spec: SwarmSpec): Promise<void> {
+  const isSet = wantsBucketWitness(requireCluster(context.store.view))
+  if (wantsBucketWitness({ spec }) === isSet) return
+  if (isSet) {
+    if (context.members.needsBucketWitness()) {
+      throw wrongState(
+        "cannot remove skep.witness, because the swarm has no quorum without the bucket's vote. Start the other manager, or remove it with 'skep host rm'",
+      )
+    }
+    return
+  }
+  try {
+    await tryBucket(context)
+  } catch (error) {
+    throw wrongState(`cannot set skep.witness=bucket: ${errorText(error)}`, error)
+  }
+}
+
+async function tryBucket({ env, store: { view }, web }: ControlContext): Promise<void> {
+  const { backupTarget, awaitsTakeOver } = requireCluster(view)
+  const other = view.nodes.list().find(({ witness }) => witness === true)
+  if (other !== undefined)
+    throw new Error(
+      `this swarm has a witness, ${getHostname(other)}. Stop it, and run 'docker node rm ${other.id}'`,
+    )
+  if (awaitsTakeOver === true)
+    throw new Error("this restored swarm only reads its backup target. Run 'skep backup take-over' first")
+  if (web === undefined) throw new Error('this manager cannot make requests to a bucket')
+  const witness = { id: '', generation: getKeyGeneration(backupTarget) }
+  await probeStore(env, new WitnessLocator(env, web).locate(backupTarget, witness).store)
+}
+
+/** Implements `Control.noteWitnessCheck`. */
+export function noteWitnessCheck(tx: Tx, { witnessId, ...check }: WriteArgs<'noteWitnessCheck'>): void {
+  const { id, bucketWitness: witness } = requireCluster(tx)
+  if (witness?.id !== witnessId || witness.checks.some((known) => isDeepStrictEqual(known, check))) return
+  const others = witness.checks.filter(({ nodeId }) => nodeId !== check.nodeId)
+  tx.update('clusters', id, { bucketWitness: { ...witness, checks: [...others, check] } })
+}

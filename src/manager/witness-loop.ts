@@ -1,0 +1,116 @@
+import { newId } from '../env/id.js'
+import type { Web } from '../env/web.js'
+import { getKeyGeneration } from '../model/backups/backups.js'
+import { wantsBucketWitness } from '../model/cluster/bucket-witness.js'
+import { getCluster, requireCluster } from '../model/cluster/cluster-of.js'
+import { errorText, SwarmError } from '../model/errors.js'
+import type { BucketWitness, Cluster } from '../model/objects.js'
+import { createWitnessObject, probeStore } from '../raft/bucket/index.js'
+import { noteWitnessCheck } from './control/witness.js'
+import { wholeCluster, type LoopFactory } from './loop/loop.js'
+import type { ManagerMembers } from './members/manager-members.js'
+import { WitnessLocator } from './witness/location.js'
+
+const retryBackoff = { firstMs: 250, maxMs: 30_000 }
+
+/**
+ * Control loop that gives the bucket a vote while the label `skep.witness` is set and exactly two managers vote. One
+ * manager would only come to depend on the bucket, and three gain nothing from it.
+ *
+ * The record in the cluster object is written first and deleted last. So each manager that sees the witness in Raft can
+ * find its object, and a new leader can finish the work.
+ */
+export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: string): LoopFactory {
+  return ({ env, store, newQueue }) => {
+    const queue = newQueue(retryBackoff)
+    const locator = new WitnessLocator(env, web)
+    const locate = (witness: BucketWitness) =>
+      locator.locate(requireCluster(store.view).backupTarget, witness)
+    const record = (bucketWitness: BucketWitness | undefined) =>
+      store.update((tx) => void tx.update('clusters', requireCluster(tx).id, { bucketWitness }))
+
+    function isWanted(cluster: Cluster): boolean {
+      const voters = members.list().filter(({ kind }) => kind === 'voter')
+      const staysManager = (nodeId: string) => store.view.nodes.get(nodeId)?.spec.Role === 'manager'
+      return (
+        wantsBucketWitness(cluster) &&
+        voters.length === 2 &&
+        voters.every(({ nodeId }) => staysManager(nodeId))
+      )
+    }
+
+    async function add(witness: BucketWitness): Promise<void> {
+      try {
+        const location = locate(witness)
+        await probeStore(env, location.store)
+        await createWitnessObject(location)
+      } catch (error) {
+        const check = { witnessId: witness.id, nodeId: ownNodeId, error: errorText(error) }
+        await store.update((tx) => noteWitnessCheck(tx, check))
+        return queue.retry(wholeCluster)
+      }
+      await members.addBucketWitness(witness.id)
+      env.log.info({ witness: witness.id }, 'the bucket has a vote now')
+    }
+
+    async function retire(witness: BucketWitness): Promise<void> {
+      await members.removeBucketWitness()
+      // Without the object, a manager that has missed a recovery cannot lead the old swarm with the bucket's vote.
+      try {
+        await locate(witness).store.remove(witness.id)
+      } catch (error) {
+        env.log.warn(
+          { err: error, witness: witness.id },
+          "could not delete the object with the bucket's votes",
+        )
+      }
+      await record(undefined)
+      env.log.info({ witness: witness.id }, 'the bucket no longer has a vote')
+    }
+
+    /** Takes the next step. Each change of the record queues another call. */
+    async function reconcile(cluster: Cluster): Promise<void> {
+      const witness = cluster.bucketWitness
+      const generation = getKeyGeneration(cluster.backupTarget)
+      if (witness === undefined) {
+        if (isWanted(cluster)) await record({ id: newId(env), generation, checks: [] })
+      } else if (!isWanted(cluster) || witness.generation !== generation || members.wasRemoved(witness.id)) {
+        await retire(witness)
+      } else if (members.bucketWitnessId === undefined) {
+        await add(witness)
+      }
+    }
+
+    members.onChanged(() => queue.add(wholeCluster))
+    return {
+      name: 'bucket witness',
+      onChange(change) {
+        if (change.table === 'clusters' && concernsWitness(change.before, change.after))
+          queue.add(wholeCluster)
+      },
+      async tick() {
+        queue.take()
+        const cluster = getCluster(store.view)
+        // A restored swarm may be a drill. The object then belongs to the original swarm, which still runs.
+        if (cluster === undefined || cluster.awaitsTakeOver === true) return
+        try {
+          await reconcile(cluster)
+        } catch (error) {
+          if (!(error instanceof SwarmError)) throw error
+          env.log.debug({ err: error }, "cannot change the bucket's vote yet; retrying")
+          queue.retry(wholeCluster)
+        }
+      },
+    }
+  }
+}
+
+/** The managers' checks do not count, or each failure of `add` would cut its own backoff short. */
+function concernsWitness(before: Cluster | undefined, after: Cluster | undefined): boolean {
+  return (
+    before?.spec !== after?.spec ||
+    before?.backupTarget !== after?.backupTarget ||
+    before?.awaitsTakeOver !== after?.awaitsTakeOver ||
+    before?.bucketWitness?.id !== after?.bucketWitness?.id
+  )
+}

@@ -1,0 +1,54 @@
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { replaceFile, type Files, type IoEnv } from '../../env/io.js'
+import type { WriteArgs } from '../../manager/control/interface.js'
+import { WitnessLocator } from '../../manager/witness/location.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
+import { LostWitnessError, type WitnessRunnerOptions, type SeenCounter } from '../../raft/bucket/index.js'
+import type { Store } from '../../store/store.js'
+import type { SwarmDirectory } from '../membership/state-file.js'
+
+/** Writes this manager's check of the bucket to the store, through the leader. */
+export type NoteWitnessCheck = (check: WriteArgs<'noteWitnessCheck'>) => Promise<void>
+
+/**
+ * Connects Raft's witness in a bucket to this manager. The bucket and its credentials come from the manager's own copy
+ * of the store, because an election cannot wait for a leader.
+ */
+export function connectBucketWitness(
+  env: IoEnv,
+  directory: SwarmDirectory,
+  store: Store,
+  { nodeId, noteCheck }: { readonly nodeId: string; readonly noteCheck: NoteWitnessCheck },
+): Omit<WitnessRunnerOptions, 'receive'> {
+  const locator = new WitnessLocator(env, env.web)
+  return {
+    locate(id) {
+      const { backupTarget, bucketWitness } = getCluster(store.view) ?? {}
+      if (bucketWitness?.id !== id)
+        throw new Error('this manager has not loaded the settings of the bucket yet')
+      return locator.locate(backupTarget, bucketWitness)
+    },
+    seen: openCounterFile(env.files, join(directory.managerFiles, 'witness-counter')),
+    async onChecked(witnessId, error) {
+      const check = {
+        nodeId,
+        ...(error !== undefined && { error: error.message }),
+        ...(error instanceof LostWitnessError && { isLost: true as const }),
+      }
+      const known = getCluster(store.view)?.bucketWitness?.checks ?? []
+      if (!known.some((other) => isDeepStrictEqual(other, check))) await noteCheck({ witnessId, ...check })
+    },
+  }
+}
+
+/** The file has a witness's ID and its counter. The counter of any other witness is 0. */
+function openCounterFile(files: Files, path: string): SeenCounter {
+  return {
+    get(id) {
+      const [storedId, counter] = files.read(path)?.split(' ') ?? []
+      return storedId === id ? Number(counter) : 0
+    },
+    set: (id, counter) => replaceFile(files, path, `${id} ${counter}\n`, 0o600),
+  }
+}

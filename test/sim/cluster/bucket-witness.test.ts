@@ -1,0 +1,409 @@
+// Whole nodes with `skep.witness=bucket`. `sim/raft/bucket-simulation.test.ts` checks the protocol itself.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { formatUnlockKey } from '../../../src/ca/index.js'
+import { withNewKey } from '../../../src/model/backups/backups.js'
+import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
+import type { BackupTarget } from '../../../src/model/objects.js'
+import { countManagers } from '../../../src/routes/manager-count.js'
+import { FakeS3, fakeS3Credentials } from '../../lib/fakes/fake-s3.js'
+import { seeds } from '../seeds.js'
+import { SimulatedBucket } from './bucket.js'
+import type { Cluster } from './cluster.js'
+import { faults } from './faults.js'
+import { Invariants } from './invariants.js'
+import type { Machine } from './machine.js'
+import { Operator } from './operator.js'
+import * as program from './program.js'
+import { simulateHistory } from './simulation.js'
+import { pause } from './world.js'
+
+const build = { ...program, clusterVersion: latestClusterVersion }
+const minuteMs = 60_000
+const createKey = (byte: number) => formatUnlockKey(Buffer.alloc(32, byte))
+const target = {
+  url: 's3:https://s3/backups',
+  credentials: fakeS3Credentials,
+  key: createKey(1),
+  image: 'restic',
+}
+
+/** A swarm with a backup target. `Invariants` checks that each read shows all acknowledged writes. */
+class Swarm {
+  readonly cluster: Cluster
+  readonly operator: Operator
+  readonly s3 = new FakeS3()
+  /** The machines whose network does not reach the bucket. */
+  readonly blocked = new Set<Machine>()
+
+  constructor(cluster: Cluster) {
+    const { world } = cluster
+    const backups = new SimulatedBucket(world)
+    this.cluster = cluster
+    this.operator = new Operator(cluster, new Invariants(cluster))
+    this.s3.travel = () => pause(world, world.chance.between(5, 60))
+    cluster.equip = (machine) => {
+      machine.bucket = backups
+      machine.web = this.s3.web(() => !this.blocked.has(machine))
+    }
+  }
+
+  async start(managers: number): Promise<void> {
+    await this.operator.init(build)
+    for (let count = 1; count < managers; count++) assert.ok(await this.operator.join(build, 'manager'))
+    await this.setTarget(target)
+  }
+
+  get leader(): Machine {
+    return this.cluster.leader ?? assert.fail('no leader')
+  }
+
+  get follower(): Machine {
+    return this.cluster.machines.find((machine) => machine !== this.leader) ?? assert.fail()
+  }
+
+  get manager() {
+    return this.leader.manager ?? assert.fail()
+  }
+
+  /** The path and the text of the only object. */
+  get object(): readonly [string, string] {
+    assert.equal(this.s3.objects.size, 1)
+    return [...this.s3.objects][0] ?? assert.fail()
+  }
+
+  get problem() {
+    return this.cluster.problems().find(({ kind }) => kind === 'no-spare-vote')
+  }
+
+  setTarget(changed: BackupTarget | undefined): Promise<void> {
+    return this.manager.control.setBackupTarget({ ...(changed && { target: changed }) })
+  }
+
+  label(isSet: boolean): Promise<void> {
+    return this.updateLabels(isSet ? { 'skep.witness': 'bucket' } : {})
+  }
+
+  updateLabels(Labels: Record<string, string> | undefined): Promise<void> {
+    const { version, spec } = requireCluster(this.manager.view)
+    const { Labels: _before, ...settings } = spec
+    const rotations = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    return this.manager.control.updateSwarm({
+      version,
+      spec: { ...settings, ...(Labels && { Labels }) },
+      ...rotations,
+    })
+  }
+
+  async demote({ name }: Machine): Promise<void> {
+    const { id, version, spec } = this.manager.view.nodes.by('name', name)[0] ?? assert.fail()
+    await this.manager.control.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
+  }
+
+  async until(what: string, condition: () => boolean, timeoutMs = 3 * minuteMs): Promise<void> {
+    const isMet = await this.cluster.until(timeoutMs, () => this.cluster.leader !== undefined && condition())
+    assert.ok(isMet, `waited in vain for ${what}`)
+  }
+
+  untilVote(bucketVote: string | undefined, spare: number): Promise<void> {
+    return this.until(`the state ${bucketVote}`, () => {
+      const count = countManagers(this.manager)
+      return count.bucketVote === bucketVote && count.spare === spare
+    })
+  }
+
+  /** Cuts a machine's power, and checks that the others accept writes. Then starts it again. */
+  async surviveLossOf(machine: Machine): Promise<void> {
+    machine.losePower()
+    await this.until('a leader', () => true, 10_000)
+    await this.write()
+    await this.cluster.start(machine)
+    await this.until(
+      'its return',
+      () => machine.manager?.view.configs.size === this.manager.view.configs.size,
+    )
+  }
+
+  write(): Promise<unknown> {
+    return this.manager.control.createConfig({
+      spec: { Name: `c${this.cluster.world.clock.nowMs}`, Data: 'YQ==' },
+    })
+  }
+
+  async assertNoLeader(): Promise<void> {
+    await pause(this.cluster.world, 20_000)
+    assert.ok(!(await this.cluster.until(minuteMs, () => this.cluster.leader !== undefined)))
+  }
+}
+
+function history(name: string, play: (swarm: Swarm) => Promise<void>, seedList = seeds(1, 5)): void {
+  test(name, async () => {
+    for (const seed of seedList) {
+      const { failure } = await simulateHistory(seed, (cluster) => play(new Swarm(cluster)))
+      assert.equal(failure, undefined, `seed ${seed}: ${failure}`)
+    }
+  })
+}
+
+/** Plays a history that begins with two managers and the bucket's vote. */
+function withVote(name: string, play: (swarm: Swarm) => Promise<void>, seedList?: readonly number[]): void {
+  const start = async (swarm: Swarm) => {
+    await swarm.start(2)
+    await swarm.label(true)
+    await swarm.untilVote('ready', 1)
+    await play(swarm)
+  }
+  history(name, start, seedList)
+}
+
+history('the label is refused unless the target is a bucket that honours If-Match', async (swarm) => {
+  await swarm.start(2)
+  const refuses = (reason: RegExp) => assert.rejects(swarm.label(true), reason)
+  swarm.s3.ignoresConditions = true
+  await refuses(/cannot set skep.witness=bucket: the bucket ignores If-Match/)
+  assert.equal(swarm.s3.objects.size, 0)
+  swarm.s3.isAway = true
+  await refuses(/took longer/)
+  await swarm.setTarget({ ...target, credentials: '' })
+  await refuses(/has no access key/)
+  await swarm.setTarget({ ...target, url: '/backups', credentials: '' })
+  await refuses(/not an S3 bucket/)
+  await swarm.setTarget(undefined)
+  await refuses(/has no backup target/)
+  assert.equal(countManagers(swarm.manager).bucketVote, undefined)
+})
+
+history('the label is refused beside a witness on a third machine', async (swarm) => {
+  await swarm.start(2)
+  await swarm.operator.join(build, 'witness')
+  await swarm.until('the witness', () => swarm.manager.view.nodes.size === 3)
+  await assert.rejects(swarm.label(true), /this swarm has a witness/)
+})
+
+withVote('either server can be lost, and the object has no secret', async (swarm) => {
+  await swarm.surviveLossOf(swarm.leader)
+  await swarm.surviveLossOf(swarm.follower)
+  const [path, text] = swarm.object
+  assert.match(path, /^\/backups\/witness\/\w+$/)
+  assert.match(
+    text,
+    /^\{"counter":\d+,"term":\d+,("votedFor":"\w+",)?"lastTerm":\d+,"lastIndex":\d+\}\n\w{64}\n$/,
+  )
+  assert.doesNotMatch(JSON.stringify(swarm.s3.requests), /very-secret|SWMKEY/)
+})
+
+withVote('after a blackout, the server with the latest changes leads alone', async (swarm) => {
+  const { leader, follower } = swarm
+  follower.losePower()
+  await swarm.write()
+  leader.losePower()
+  await swarm.cluster.start(follower)
+  await swarm.assertNoLeader()
+  follower.losePower()
+  await swarm.cluster.start(leader)
+  await swarm.until('a leader', () => true, 10_000)
+  await swarm.write()
+})
+
+withVote(
+  'an idle swarm makes fewer than 1,700 requests a day',
+  async (swarm) => {
+    const { requests } = swarm.s3
+    const before = requests.length
+    await pause(swarm.cluster.world, 62 * minuteMs)
+    const made = requests.slice(before)
+    assert.ok(made.length * 24 < 1700, `${made.length} requests`)
+    assert.equal(made.filter(({ method }) => method === 'PUT').length, 4)
+  },
+  seeds(1, 1),
+)
+
+withVote(
+  'two servers go on while the bucket is away, and report that they have no spare vote',
+  async (swarm) => {
+    const { leader } = swarm
+    swarm.s3.isAway = true
+    await swarm.untilVote('failing', 0)
+    assert.match(
+      swarm.problem?.text ?? '',
+      /^the managers have no spare vote, because host. cannot use the bucket/,
+    )
+    await swarm.write()
+    assert.equal(swarm.leader, leader)
+    swarm.s3.isAway = false
+    await swarm.untilVote('ready', 1)
+    assert.equal(swarm.problem, undefined)
+  },
+)
+
+withVote('the status names a follower that alone cannot reach the bucket', async (swarm) => {
+  swarm.blocked.add(swarm.follower)
+  await swarm.untilVote('failing', 0)
+  assert.ok(swarm.problem?.text.includes(`${swarm.follower.name} cannot use the bucket`))
+})
+
+withVote(
+  'a bucket that begins to ignore If-Match loses its vote',
+  async (swarm) => {
+    swarm.s3.ignoresConditions = true
+    await swarm.until('the problem', () => swarm.problem !== undefined, 65 * minuteMs)
+    assert.match(swarm.problem?.text ?? '', /ignores If-Match/)
+    await pause(swarm.cluster.world, 3 * minuteMs)
+    swarm.leader.losePower()
+    await swarm.assertNoLeader()
+  },
+  seeds(1, 1),
+)
+
+const damages: Readonly<Record<string, [RegExp, (earlier: string, current: string) => string | undefined]>> =
+  {
+    deleted: [/is missing/, () => undefined],
+    forged: [/wrong signature/, (_, current) => current.replace(/"lastIndex":\d+/, '"lastIndex":0')],
+    'restored from an earlier version': [/earlier version/, (earlier) => earlier],
+  }
+
+for (const [name, [text, damage]] of Object.entries(damages)) {
+  withVote(`an object that was ${name} gives no vote, until a person replaces the witness`, async (swarm) => {
+    const { cluster, s3 } = swarm
+    const [, earlier] = swarm.object
+    await swarm.surviveLossOf(swarm.leader)
+    const { leader, follower } = swarm
+    // The counter must survive a restart.
+    for (const machine of cluster.machines) machine.losePower()
+    const [path, current] = swarm.object
+    const damaged = damage(earlier, current)
+    if (damaged === undefined) s3.objects.delete(path)
+    else s3.objects.set(path, damaged)
+    await cluster.start(leader)
+    await swarm.assertNoLeader()
+
+    await cluster.start(follower)
+    await swarm.untilVote('lost', 0)
+    assert.match(swarm.problem?.text ?? '', text)
+    assert.deepEqual(swarm.problem?.remedies[0]?.command, ['skep', 'label', 'skep.witness=bucket'])
+    assert.equal(s3.objects.get(path), damaged)
+
+    await swarm.label(false)
+    await swarm.untilVote(undefined, 0)
+    await swarm.label(true)
+    await swarm.untilVote('ready', 1)
+    assert.notEqual(swarm.object[0], path)
+    await swarm.surviveLossOf(swarm.leader)
+  })
+}
+
+history('the bucket votes exactly while the swarm has two managers', async (swarm) => {
+  await swarm.start(1)
+  await swarm.label(true)
+  await swarm.untilVote('unused', 0)
+  await swarm.operator.join(build, 'manager')
+  await swarm.untilVote('ready', 1)
+
+  await swarm.operator.join(build, 'manager')
+  await swarm.untilVote('unused', 1)
+  assert.equal(swarm.s3.objects.size, 0)
+  assert.equal(swarm.manager.members.bucketWitnessId, undefined)
+
+  await swarm.demote(swarm.cluster.machines[2] ?? assert.fail())
+  await swarm.untilVote('ready', 1)
+  await swarm.surviveLossOf(swarm.leader)
+})
+
+withVote('a demotion while the bucket is away leaves a manager that works', async (swarm) => {
+  swarm.s3.isAway = true
+  await swarm.demote(swarm.follower)
+  await swarm.untilVote('unused', 0)
+  await swarm.write()
+})
+
+withVote('the survivor keeps the vote that it needs, until the lost server is demoted', async (swarm) => {
+  const { leader } = swarm
+  leader.losePower()
+  await swarm.untilVote('ready', 0)
+  await assert.rejects(swarm.label(false), /no quorum without the bucket's vote/)
+  await swarm.demote(leader)
+  await swarm.untilVote('unused', 0)
+  swarm.s3.isAway = true
+  await swarm.write()
+})
+
+withVote('a new server can join the survivor before the lost one is demoted', async (swarm) => {
+  const { leader } = swarm
+  leader.losePower()
+  await swarm.untilVote('ready', 0)
+  assert.ok(await swarm.operator.join(build, 'manager'))
+  await swarm.demote(leader)
+  await swarm.untilVote('ready', 1)
+  await swarm.surviveLossOf(swarm.leader)
+})
+
+withVote('the target cannot move, but can get new credentials and a new key', async (swarm) => {
+  for (const moved of [
+    undefined,
+    { ...target, url: 's3:https://s3/other' },
+    { ...target, key: createKey(2) },
+  ])
+    await assert.rejects(swarm.setTarget(moved), /also the swarm's witness/)
+
+  swarm.s3.accessKeyIds = ['id', 'new']
+  const renewed = { ...target, credentials: fakeS3Credentials.replace('=id', '=new') }
+  await swarm.setTarget(renewed)
+  await swarm.write()
+  swarm.s3.accessKeyIds = ['new']
+  await swarm.surviveLossOf(swarm.leader)
+
+  // The old key still signs the votes while a server is down.
+  const { follower } = swarm
+  const [path] = swarm.object
+  follower.losePower()
+  await swarm.write()
+  await swarm.setTarget(withNewKey(renewed, createKey(2)))
+  await pause(swarm.cluster.world, minuteMs)
+  await swarm.write()
+  await swarm.cluster.start(follower)
+  await swarm.until('a new witness', () => !swarm.s3.objects.has(path))
+  await swarm.untilVote('ready', 1)
+  assert.match(swarm.object[0], /^\/backups\/key-\w+\/witness\//)
+  await swarm.surviveLossOf(swarm.leader)
+})
+
+withVote('a client that sends no labels does not take the vote away', async (swarm) => {
+  await swarm.updateLabels(undefined)
+  assert.deepEqual(requireCluster(swarm.manager.view).spec.Labels, { 'skep.witness': 'bucket' })
+})
+
+withVote('after a recovery, the other manager cannot lead the old swarm with the bucket', async (swarm) => {
+  const { cluster, leader, follower } = swarm
+  swarm.blocked.add(leader)
+  follower.losePower()
+  await swarm.assertNoLeader()
+  swarm.blocked.clear()
+  await leader.node?.recover({ force: true, listenAddr: '', advertiseAddr: '' })
+  await swarm.untilVote('unused', 0)
+  leader.losePower()
+  await cluster.start(follower)
+  await swarm.assertNoLeader()
+})
+
+withVote(
+  'random faults of the servers and the bucket lose no acknowledged write',
+  async (swarm) => {
+    const { cluster, operator } = swarm
+    const { chance } = cluster.world
+    for (let round = 0; round < 12; round++) {
+      const repair = chance.pick(Object.values(faults))(cluster, chance.pick(cluster.machines))
+      if (chance.perMille(200)) swarm.blocked.add(chance.pick(cluster.machines))
+      for (let step = chance.between(2, 20); step > 0; step--) {
+        void operator.write()
+        await pause(cluster.world, 500)
+      }
+      await repair()
+      swarm.blocked.clear()
+    }
+    await swarm.untilVote('ready', 1)
+    await operator.write()
+    await swarm.surviveLossOf(swarm.leader)
+  },
+  seeds(2, 40),
+)
