@@ -10,9 +10,10 @@ import type { Machine } from '../../lib/hosts/machine.js'
 import { Laptop, laptopFlags } from '../../lib/hosts/laptop.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { ImageRoot } from '../../lib/images/image.js'
-import { condaProgram, unpackDebs } from '../../lib/images/packages.js'
+import { unpackDebs } from '../../lib/images/packages.js'
 import { needs } from '../../lib/needs.js'
 import { cachedFile } from '../../lib/runner/cache.js'
+import { minioPath } from '../../lib/servers/bucket.js'
 
 const page = 'docs/recipes.md'
 const recipeFile = (name: string) => fileOf(page, name, 'Recover PostgreSQL')
@@ -53,7 +54,7 @@ async function startMinio(outside: Machine) {
   execFileSync('sh', ['-ec', script], { stdio: 'pipe' })
   const server = outside.spawn(
     'minio',
-    condaProgram('minio-server', '2025.01', 'minio'),
+    minioPath(),
     ['server', '--address', ':443', '--certs-dir', '/run/minio', '/run/minio/data'],
     { MINIO_ROOT_USER: 'skep-backups', MINIO_ROOT_PASSWORD: 'change-me', MINIO_UPDATE: 'off', HOME: '/run' },
   )

@@ -4,7 +4,7 @@ import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { BackupList, BackupState } from '../../../src/routes/schema/backups.js'
-import { Bucket, importRestic, resticPath } from '../servers/bucket.js'
+import { Bucket, importRestic, resticPath, type BucketServer } from '../servers/bucket.js'
 import { TestCluster } from '../cluster/cluster.js'
 import { eventually } from '../eventually.js'
 import { describeTree, fillTree } from '../hosts/file-tree.js'
@@ -28,10 +28,14 @@ export const acknowledgeFailovers = `eval "$(skep status | sed -n '/^! .* has fa
 
 /** Hosts with restic's image, a bucket, and a laptop with the bucket's credentials. The last two outlive the hosts. */
 export class BackupLab {
-  readonly bucket = new Bucket()
+  readonly bucket: Bucket
   /** The laptop's working directory. */
   readonly directory = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
   #parts: { hosts: Hosts; cluster?: TestCluster } | undefined
+
+  constructor(server?: BucketServer) {
+    this.bucket = new Bucket(server)
+  }
 
   get hosts(): Hosts {
     return this.#parts?.hosts ?? assert.fail('no hosts')

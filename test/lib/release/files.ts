@@ -27,6 +27,7 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/backups/rebuild.soak.test.ts',
   'e2e/backups/restores.soak.test.ts',
   'e2e/backups/targets.soak.test.ts',
+  'e2e/cluster/bucket-witness.soak.test.ts',
   'e2e/cluster/freeze.soak.test.ts',
   'e2e/cluster/kill.test.ts',
   'e2e/cluster/linearizability/linearizability.soak.test.ts',
@@ -55,6 +56,7 @@ export const fixedSeedFiles: readonly string[] = [
 /** These use a simulated clock, so a seed that fails always fails. */
 export const newSeedFiles: readonly string[] = [
   'sim/cluster/backups.test.ts',
+  'sim/cluster/bucket-witness.test.ts',
   'sim/cluster/canary.test.ts',
   'sim/cluster/cluster-volumes.test.ts',
   'sim/cluster/cluster.test.ts',
@@ -71,6 +73,7 @@ export const newSeedFiles: readonly string[] = [
   'sim/orchestrator/random.test.ts',
   'sim/orchestrator/rebalance.test.ts',
   'sim/orchestrator/releases.test.ts',
+  'sim/raft/bucket-simulation.test.ts',
   'sim/raft/raft-simulation.test.ts',
   'sim/raft/witness-simulation.test.ts',
   'sim/releases/matrix-1.soak.test.ts',

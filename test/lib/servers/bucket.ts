@@ -19,6 +19,7 @@ import { shippedImage, usesShippedImages } from '../images/shipped-images.js'
 export const resticPath = (): string =>
   join(unpackDebian('restic', { suite: 'sid', packages: ['iptables'], alone: ['restic'] }), 'usr/bin/restic')
 export const rclonePath = (): string => condaProgram('rclone', '1.73')
+export const minioPath = (): string => condaProgram('minio-server', '2025.01', 'minio')
 
 /** Returns the path of a stand-in for restic's image: Debian's restic with BusyBox, and this machine's ssh. Needs `apt`. */
 export function resticArchive(): string {
@@ -42,28 +43,30 @@ export async function importRestic(socketPath: string): Promise<void> {
   if (!reply.text.includes('Loaded image')) throw new Error(`import of restic failed: ${reply.text}`)
 }
 
-/** `rclone serve s3` on the machine outside of `Hosts`, with the credentials of docs/backups.md. Needs `conda`. */
+/** rclone's server ignores the conditions of a write, such as `If-Match`. MinIO honours them. */
+export type BucketServer = 'rclone' | 'minio'
+
+/** An S3 server on the machine outside of `Hosts`, with the credentials of docs/backups.md. Needs `conda`. */
 export class Bucket {
   readonly url = 's3:http://10.201.0.254:9000/backups'
   readonly credentials = /```ini\n(.*?)```/s.exec(readFileSync('docs/backups.md', 'utf8'))?.[1] ?? ''
   /** Has the server's files. They outlive all hosts. */
   readonly directory = mkdtempSync(join(tmpdir(), 'skep-bucket-'))
+  readonly #kind: BucketServer
   #server: DaemonProcess | undefined
+
+  constructor(kind: BucketServer = 'rclone') {
+    this.#kind = kind
+  }
 
   async start(outside: Machine): Promise<void> {
     mkdirSync(join(this.directory, 'backups'), { recursive: true })
-    const key = this.credentials.trim().replaceAll(/^\w+=/gm, '').replace('\n', ',')
-    const server = outside.spawn('rclone', rclonePath(), [
-      'serve',
-      's3',
-      '--addr',
-      ':9000',
-      '--auth-key',
-      key,
-      this.directory,
-    ])
+    const server = this.#spawn(outside)
     this.#server = server
-    await eventually('the S3 server', () => !server.running || outside.run('ss -ltn').includes(':9000 '))
+    // MinIO listens before it is ready.
+    const isReady = () =>
+      this.#kind === 'minio' ? server.log().includes('API:') : outside.run('ss -ltn').includes(':9000 ')
+    await eventually('the S3 server', () => !server.running || isReady())
     server.assertRunning()
   }
 
@@ -75,5 +78,15 @@ export class Bucket {
   async remove(): Promise<void> {
     await this.kill()
     removeDirectory(this.directory)
+  }
+
+  #spawn(outside: Machine): DaemonProcess {
+    const [user, password] = this.credentials.trim().replaceAll(/^\w+=/gm, '').split('\n')
+    if (this.#kind === 'rclone') {
+      const flags = ['--addr', ':9000', '--auth-key', `${user},${password}`]
+      return outside.spawn('rclone', rclonePath(), ['serve', 's3', ...flags, this.directory])
+    }
+    const env = { MINIO_ROOT_USER: user, MINIO_ROOT_PASSWORD: password, MINIO_UPDATE: 'off', HOME: '/run' }
+    return outside.spawn('minio', minioPath(), ['server', '--address', ':9000', this.directory], env)
   }
 }

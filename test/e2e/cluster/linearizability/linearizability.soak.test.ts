@@ -1,39 +1,14 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { test, type TestContext } from 'node:test'
+import { test } from 'node:test'
 import { patchedBuild } from '../../../lib/fakes/builds.js'
-import { toolCaches } from '../../../lib/runner/cache.js'
 import { needs } from '../../../lib/needs.js'
-import { online } from '../../../lib/runner/sandbox.js'
 import { faults } from './faults.js'
-import type { History } from './history.js'
+import { judge } from './judge.js'
 import { surviveFaults } from './survive.js'
 
 const skip = needs('cli', 'nftables', 'packages', 'go')
 /** Short pauses make the calls of the clients overlap. */
 const busyLab = { isolated: true, pauseMs: 15 }
-
-/** Has Porcupine judge the history of each contested config. Returns the different verdicts. */
-function judge(t: TestContext, { calls }: History): readonly string[] {
-  const output = execFileSync(...online('go', 'run', '.'), {
-    cwd: 'test/e2e/cluster/linearizability/porcupine',
-    env: { ...process.env, ...toolCaches() },
-    input: JSON.stringify(calls),
-    encoding: 'utf8',
-  })
-  const verdicts = Object.values(JSON.parse(output) as Record<string, string>)
-  t.diagnostic(`${calls.length} calls: ${tally(calls.map(({ kind, outcome }) => `${kind} ${outcome}`))}`)
-  t.diagnostic(`${verdicts.length} histories: ${tally(verdicts)}`)
-  return [...new Set(verdicts)]
-}
-
-function tally(words: readonly string[]): string {
-  const count = (word: string) => words.filter((other) => other === word).length
-  return [...new Set(words)]
-    .sort()
-    .map((word) => `${count(word)} ${word}`)
-    .join(', ')
-}
 
 test('reads, writes and refusals are linearizable under all faults', { skip }, async (t) => {
   const names = faults.map(({ name }) => name)

@@ -27,20 +27,20 @@ export function summary(rounds: readonly Round[], history: History): string {
   const kept = rounds.filter(({ fault }) => !fault.losesLeader)
   const tasks = (of: readonly Round[]) => of.flatMap((round) => round.tasksElsewhereMs ?? [])
   return [
-    line(
+    formatTimes(
       'writable again, leader lost',
       lost.map(({ writableMs }) => writableMs),
     ),
-    line(
+    formatTimes(
       '  on every manager that lives',
       lost.map((round) => round.writableEverywhereMs),
     ),
-    line(
+    formatTimes(
       'writable again, leader kept',
       kept.map(({ writableMs }) => writableMs),
     ),
-    line('tasks of a dead worker elsewhere, leader kept', tasks(kept)),
-    line('  leader lost at the same time', tasks(lost)),
+    formatTimes('tasks of a dead worker elsewhere, leader kept', tasks(kept)),
+    formatTimes('  leader lost at the same time', tasks(lost)),
     `${history.createdCount} creations were acknowledged; refusals:`,
     ...[...history.refusals].map(([text, count]) => `  ${count} x ${text.trim()}`),
   ].join('\n')
@@ -57,7 +57,7 @@ export function isOnTarget(rounds: readonly Round[]): boolean {
   )
 }
 
-function line(name: string, values: readonly number[]): string {
+export function formatTimes(name: string, values: readonly number[]): string {
   if (values.length === 0) return `${name}: not measured`
   const [p50, p90, p99] = [0.5, 0.9, 0.99].map((share) => percentile(values, share))
   const all = values.toSorted((a, b) => a - b).map((value) => value.toFixed(0))
