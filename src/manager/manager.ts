@@ -58,7 +58,7 @@ import { createVersionLoop } from './version-loop.js'
 import { createWitnessLoop } from './witness-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
-export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
+export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow'>
 
 /** The calls that a follower makes to the leader on behalf of agents and log readers. */
 export interface LeaderRelay {

@@ -6,6 +6,7 @@ import { getCluster, requireCluster } from '../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { BucketWitness, Cluster } from '../model/objects.js'
 import { createWitnessObject, probeStore } from '../raft/bucket/index.js'
+import { NoLeaderError, NotLeaderError } from '../raft/index.js'
 import { noteWitnessCheck } from './control/witness.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import type { ManagerMembers } from './members/manager-members.js'
@@ -96,7 +97,7 @@ export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: 
         try {
           await reconcile(cluster)
         } catch (error) {
-          if (!(error instanceof SwarmError)) throw error
+          if (![SwarmError, NoLeaderError, NotLeaderError].some((type) => error instanceof type)) throw error
           env.log.debug({ err: error }, "cannot change the bucket's vote yet; retrying")
           queue.retry(wholeCluster)
         }

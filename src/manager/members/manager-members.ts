@@ -1,7 +1,7 @@
 import type { NodeIdentity } from '../../ca/index.js'
 import type { RaftMembers } from '../control/context.js'
 import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
-import { clusterError, errorText, type SwarmError } from '../../model/errors.js'
+import { clusterError, errorText } from '../../model/errors.js'
 import { managerAddressPatch } from '../../model/nodes/node-address.js'
 import type { Node } from '../../model/objects.js'
 import {
@@ -20,6 +20,7 @@ export type MemberLog = Pick<
   RaftDriver,
   | 'status'
   | 'leadership'
+  | 'readIndex'
   | 'addMember'
   | 'addWitness'
   | 'addPassiveWitness'
@@ -114,11 +115,12 @@ export class ManagerMembers implements RaftMembers {
     return this.#changing(this.#raft.addPassiveWitness(memberId))
   }
 
-  /** Takes the bucket's vote away, if it has one. @throws {SwarmError} FailedPrecondition if that would lose the quorum. */
+  /** Takes the bucket's vote away, if it has one. @throws {SwarmError} Unavailable if that would lose the quorum. */
   async removeBucketWitness(): Promise<void> {
     const id = this.bucketWitnessId
     if (id === undefined) return
-    if (this.needsBucketWitness()) throw quorumError()
+    // A manager that has just died still counts as active. This round of heartbeats ends only when Raft has noticed.
+    await this.#raft.readIndex()
     await this.#changing(this.#raft.removeMember(id))
   }
 
@@ -199,7 +201,12 @@ export class ManagerMembers implements RaftMembers {
   async remove(nodeId: string): Promise<void> {
     const member = this.find(nodeId)
     if (member === undefined) return
-    if (!this.canRemove(nodeId)) throw quorumError()
+    if (!this.canRemove(nodeId)) {
+      throw clusterError(
+        'FailedPrecondition',
+        'raft: member cannot be removed, because removing it may result in loss of quorum',
+      )
+    }
     // The bucket goes first if it can. Otherwise the last manager would need it for every write, and it may be away.
     if (member.kind === 'voter' && !this.needsBucketWitness()) await this.removeBucketWitness()
     await this.#changing(this.#raft.removeMember(member.id))
@@ -264,13 +271,6 @@ export class ManagerMembers implements RaftMembers {
 function hasQuorum(members: readonly MemberStatus[]): boolean {
   const voters = members.filter(({ kind }) => kind === 'voter')
   return voters.filter(({ active }) => active === true).length > voters.length / 2
-}
-
-function quorumError(): SwarmError {
-  return clusterError(
-    'FailedPrecondition',
-    'raft: member cannot be removed, because removing it may result in loss of quorum',
-  )
 }
 
 /**

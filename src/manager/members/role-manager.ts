@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
-import { MembershipError, NotLeaderError } from '../../raft/index.js'
+import { MembershipError, NoLeaderError, NotLeaderError } from '../../raft/index.js'
 import { type Change, awaitState, type Store } from '../../store/store.js'
 import type { RaftMembers } from '../control/context.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
@@ -47,7 +47,9 @@ export function createRoleLoop(members: ManagerMembers, ownNodeId: string): Loop
       try {
         await step()
       } catch (error) {
-        const isRefusal = [SwarmError, NotLeaderError, MembershipError].some((type) => error instanceof type)
+        const isRefusal = [SwarmError, NoLeaderError, NotLeaderError, MembershipError].some(
+          (type) => error instanceof type,
+        )
         if (!isRefusal) return queue.errors.fail(nodeId, error)
         const isExpected =
           error instanceof SwarmError && ['Unavailable', 'FailedPrecondition'].includes(error.code)

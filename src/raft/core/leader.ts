@@ -110,6 +110,11 @@ export class Leader {
       // acknowledged the removal entry, no remaining member could win an election.
       throw new MembershipError('a leader beside a witness cannot be removed before another one leads')
     }
+    if (change.type === 'remove' && findMember(members.current, change.id)?.passive === true) {
+      const others = members.current.members.filter(mayLead)
+      if (this.#countKeepingUp() < computeQuorum(others.length))
+        throw new MembershipError('the other voters have no majority without the witness')
+    }
     if (change.type !== 'promote') return
     const progress = this.#progress.get(change.id)
     // Checking the lag is not enough: if the log is short, even a learner that never responded would seem caught up.
@@ -211,12 +216,15 @@ export class Leader {
 
   /** Whether the voters that keep up would lack a majority without the witness. */
   #needsWitness(): boolean {
+    return this.#countKeepingUp() < computeQuorum(voterIds(this.#ctx.members.current).length)
+  }
+
+  /** Counts the voters that keep up with the log, including the leader, but not the witness. */
+  #countKeepingUp(): number {
     const { log, members, id } = this.#ctx
-    const keepingUp = members.current.members.filter(
-      (member) =>
-        mayLead(member) && (member.id === id || this.#progress.get(member.id)?.keepsUp(log.lastIndex)),
-    )
-    return keepingUp.length < computeQuorum(voterIds(members.current).length)
+    const keepsUp = (voter: MemberId) =>
+      voter === id || this.#progress.get(voter)?.keepsUp(log.lastIndex) === true
+    return members.current.members.filter((member) => mayLead(member) && keepsUp(member.id)).length
   }
 
   /**

@@ -46,6 +46,10 @@ export class FakeRaft implements MemberLog {
     }
   }
 
+  readIndex(): Promise<void> {
+    return Promise.resolve()
+  }
+
   addMember(id: string, context: string, kind: MemberStatus['kind']): Promise<void> {
     this.members.push({
       id,

@@ -15,10 +15,6 @@ import { FakeRaft } from './fake-raft.js'
 
 class ReadableRaft extends FakeRaft {
   canReadNow = false
-
-  readIndex(): Promise<void> {
-    return Promise.resolve()
-  }
 }
 
 /** The only manager of a swarm, on node `n1`, and the worker `n2`. It has just been started again. */
