@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { replaceFile, type Files, type IoEnv } from '../../env/io.js'
+import { replaceFile, type IoEnv } from '../../env/io.js'
 import type { WriteArgs } from '../../manager/control/interface.js'
 import { WitnessLocator } from '../../manager/witness/location.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
-import { LostWitnessError, type WitnessRunnerOptions, type SeenCounter } from '../../raft/bucket/index.js'
+import { LostWitnessError, type WitnessRunnerOptions } from '../../raft/bucket/index.js'
 import type { Store } from '../../store/store.js'
 import type { SwarmDirectory } from '../membership/state-file.js'
 
@@ -22,6 +22,7 @@ export function connectBucketWitness(
   { nodeId, noteCheck }: { readonly nodeId: string; readonly noteCheck: NoteWitnessCheck },
 ): Omit<WitnessRunnerOptions, 'receive'> {
   const locator = new WitnessLocator(env, env.web)
+  const path = join(directory.managerFiles, 'bucket-witness')
   return {
     locate(id) {
       const { backupTarget, bucketWitness } = getCluster(store.view) ?? {}
@@ -29,7 +30,10 @@ export function connectBucketWitness(
         throw new Error('this manager has not loaded the settings of the bucket yet')
       return locator.locate(backupTarget, bucketWitness)
     },
-    seen: openCounterFile(env.files, join(directory.managerFiles, 'witness-counter')),
+    lastSeen: {
+      read: () => Promise.resolve(env.files.read(path)),
+      replace: (text) => replaceFile(env.files, path, text, 0o600),
+    },
     async onChecked(witnessId, error) {
       const check = {
         nodeId,
@@ -39,16 +43,5 @@ export function connectBucketWitness(
       const known = getCluster(store.view)?.bucketWitness?.checks ?? []
       if (!known.some((other) => isDeepStrictEqual(other, check))) await noteCheck({ witnessId, ...check })
     },
-  }
-}
-
-/** The file has a witness's ID and its counter. The counter of any other witness is 0. */
-function openCounterFile(files: Files, path: string): SeenCounter {
-  return {
-    get(id) {
-      const [storedId, counter] = files.read(path)?.split(' ') ?? []
-      return storedId === id ? Number(counter) : 0
-    },
-    set: (id, counter) => replaceFile(files, path, `${id} ${counter}\n`, 0o600),
   }
 }

@@ -3,7 +3,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import Type from 'typebox'
 import Value from 'typebox/value'
-import type { MemberId } from '../core/index.js'
+import { raftRules, type MemberId } from '../core/index.js'
 import { newPassiveState, type PassiveState } from '../core/passive-witness.js'
 
 /** One version of an object. `etag` identifies it. */
@@ -70,6 +70,22 @@ export function decodeContent(location: WitnessLocation, text: string): WitnessC
   if (!Value.Check(ContentSchema, content)) return undefined
   const { counter, term, votedFor, lastTerm, lastIndex } = content
   return { counter, state: { term, votedFor, lastTerm, lastIndex } }
+}
+
+/**
+ * Whether `current` cannot be a successor of `seen`. The counter alone would not do, because a member that has not seen
+ * the later versions raises it again.
+ */
+export function hasRegressed(seen: WitnessContent, current: WitnessContent): boolean {
+  const [before, after] = [seen.state, current.state]
+  const hasLostVote =
+    after.term === before.term && before.votedFor !== undefined && after.votedFor !== before.votedFor
+  return (
+    current.counter < seen.counter ||
+    after.term < before.term ||
+    hasLostVote ||
+    !raftRules.isUpToDate(after, before)
+  )
 }
 
 /** The signature covers the ID, so that the object of another witness cannot take this one's place. */

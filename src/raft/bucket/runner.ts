@@ -4,7 +4,14 @@ import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { raftRules, type MemberId, type Message } from '../core/index.js'
 import { stepPassive, type PassiveState } from '../core/passive-witness.js'
-import { decodeContent, encodeContent, type WitnessContent, type WitnessLocation } from './object.js'
+import type { WholeFile } from '../log/witness-log.js'
+import {
+  decodeContent,
+  encodeContent,
+  hasRegressed,
+  type WitnessContent,
+  type WitnessLocation,
+} from './object.js'
 import { ignoresIfMatchText, UnsafeStoreError } from './probe.js'
 
 /** How often a member checks that it could use the witness. These checks are all the requests of an idle cluster. */
@@ -22,17 +29,11 @@ export class LostWitnessError extends Error {
   override readonly name = 'LostWitnessError'
 }
 
-/** The highest counter of the witness's object that this member has seen. */
-export interface SeenCounter {
-  get(id: MemberId): number
-  /** Resolves when the value would survive a loss of power. */
-  set(id: MemberId, counter: number): Promise<void>
-}
-
 export interface WitnessRunnerOptions {
   /** Called before each use, because the credentials can change. @throws if the bucket is not known. */
   readonly locate: (id: MemberId) => WitnessLocation
-  readonly seen: SeenCounter
+  /** Holds the newest version of the object that this member has seen. It serves only to recognize an earlier one. */
+  readonly lastSeen: WholeFile
   /** Delivers the witness's replies to this member's Raft driver. */
   readonly receive: (replies: readonly Message[]) => void
   /** Reports whether this member can use the witness. If it rejects, the next check comes soon. */
@@ -133,21 +134,24 @@ export class WitnessRunner {
 
   /** @throws {LostWitnessError} */
   async #read(location: WitnessLocation): Promise<WitnessContent & { readonly etag: string }> {
-    const { seen } = this.#options
+    const { lastSeen } = this.#options
     const object = await location.store.read(this.id)
     if (object === undefined) throw new LostWitnessError('the object with its votes is missing')
     const content = decodeContent(location, object.text)
     if (content === undefined) throw new LostWitnessError('the object with its votes has a wrong signature')
-    if (content.counter < seen.get(this.id))
+    const seenText = (await lastSeen.read()) ?? ''
+    const seen = decodeContent(location, seenText)
+    if (seen !== undefined && hasRegressed(seen, content))
       throw new LostWitnessError('the object with its votes was replaced by an earlier version')
-    if (content.counter > seen.get(this.id)) await seen.set(this.id, content.counter)
+    if (object.text !== seenText) await lastSeen.replace(object.text)
     return { ...content, etag: object.etag }
   }
 
   /** @returns false if the object is no longer the version `etag`. */
   async #write(location: WitnessLocation, content: WitnessContent, etag: string): Promise<boolean> {
-    const isWritten = await location.store.write(this.id, encodeContent(location, content), etag)
-    if (isWritten) await this.#options.seen.set(this.id, content.counter)
+    const text = encodeContent(location, content)
+    const isWritten = await location.store.write(this.id, text, etag)
+    if (isWritten) await this.#options.lastSeen.replace(text)
     return isWritten
   }
 

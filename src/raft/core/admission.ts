@@ -10,6 +10,8 @@ export interface MemberView {
   readonly leaderId: MemberId | undefined
   readonly membership: RaftMembership
   readonly lastIndex: number
+  /** Whether a leader has contradicted an entry that the receiver has committed. */
+  readonly hasDiverged?: boolean
 }
 
 /**
@@ -45,6 +47,8 @@ export function checkMessage(message: Message, receiver: MemberView): void {
       throw new RefusedMessageError(`the witness names term ${term}`)
   }
   if (!isFromLeader(message)) return
+  if (receiver.hasDiverged === true)
+    throw new RefusedMessageError('the leader lacks entries that this member has committed')
   if (term === receiver.term && leaderId !== undefined && leaderId !== from) {
     throw new RefusedMessageError(`two leaders in term ${term}: ${leaderId} and ${from}`)
   }

@@ -5,6 +5,10 @@ import type { MemberId } from './types.js'
 export class Ballot {
   readonly #votes = new Map<MemberId, boolean>()
 
+  isGranted(from: MemberId | undefined): boolean {
+    return from !== undefined && this.#votes.get(from) === true
+  }
+
   /** Records a vote and returns the election's result so far. Ignores repeated votes and votes of non-voters. */
   count(from: MemberId, granted: boolean, voters: readonly MemberId[]): 'won' | 'lost' | 'open' {
     if (!this.#votes.has(from)) this.#votes.set(from, granted)

@@ -1,12 +1,13 @@
 import { checkMessage } from './admission.js'
 import { Ballot } from './ballot.js'
-import { handleAppend } from './follower.js'
+import { contradictsCommitted, handleAppend } from './follower.js'
 import { Leader, type LeaderContext } from './leader.js'
 import { RaftLog } from './log.js'
 import {
   decodeChange,
   encodeChange,
   findMember,
+  findPassiveWitness,
   findWitness,
   mayLead,
   MembershipHistory,
@@ -33,6 +34,9 @@ import {
 
 const empty = new Uint8Array(0)
 
+/** How long a candidate waits for the other servers, before it asks a passive witness. */
+const passiveDelayTicks = 3
+
 /**
  * The Raft protocol of one member, as a pure state machine without clock, disk or network. Its inputs are messages,
  * ticks and proposals. `ready()` returns what to write, send and apply.
@@ -54,6 +58,8 @@ export class RaftCore {
   #leader: Leader | undefined
   /** The votes in the current election, including this member's own. */
   #ballot = new Ballot()
+  /** Set once a leader has contradicted a committed entry. This member then follows no leader until it restarts. */
+  #hasDiverged = false
 
   /** @throws {InvariantError} if the restored state is inconsistent. */
   constructor(options: CoreOptions) {
@@ -121,6 +127,7 @@ export class RaftCore {
     timers.tick()
     const leader = this.#leader
     if (leader === undefined) {
+      if (this.#role !== 'follower' && timers.electionElapsed === passiveDelayTicks) this.#askPassiveWitness()
       if (!timers.isElectionDue) return
       if (this.#mayCampaign()) this.#campaign(true)
       // This member may not start an election, but it must still stop treating the silent leader as its leader.
@@ -225,11 +232,14 @@ export class RaftCore {
       leaderId: this.#leaderId,
       membership: this.membership,
       lastIndex: this.#log.lastIndex,
+      hasDiverged: this.#hasDiverged,
     })
   }
 
   /** Handles a message. @throws {RefusedMessageError} if no correct member would send it. */
   step(message: Message): void {
+    if (message.type === 'append' && message.term >= this.#term)
+      this.#hasDiverged ||= contradictsCommitted(this.#log, message)
     this.check(message)
     if (message.term > this.#term && !this.#onHigherTerm(message)) return
     if (message.term < this.#term) {
@@ -311,6 +321,10 @@ export class RaftCore {
     })
   }
 
+  #hasPassiveWitness(): boolean {
+    return findPassiveWitness(this.membership) !== undefined
+  }
+
   #isOnlyVoter(): boolean {
     const voters = voterIds(this.membership)
     return voters.length === 1 && voters[0] === this.id
@@ -318,13 +332,14 @@ export class RaftCore {
 
   /** Starts an election. With `preVote`, first checks whether it could win, without disrupting the leader. */
   #campaign(preVote: boolean, force = false): void {
+    const hasWitnessPreVote = this.#ballot.isGranted(findPassiveWitness(this.membership)?.id)
     this.#leader = undefined
     this.#leaderId = undefined
     this.#ballot = new Ballot()
     this.#timers.reset()
     if (preVote && !this.#isOnlyVoter()) {
       this.#role = 'preCandidate'
-      this.#requestVotes('preVote', this.#term + 1, force)
+      this.#requestVotes(force)
       this.#countVote(this.id, true)
       return
     }
@@ -332,14 +347,27 @@ export class RaftCore {
     this.#term++
     this.#votedFor = this.id
     this.#timers.noteTerm()
-    this.#requestVotes('vote', this.#term, force)
+    this.#requestVotes(force)
+    if (hasWitnessPreVote) this.#askPassiveWitness()
   }
 
-  #requestVotes(type: 'preVote' | 'vote', term: number, force: boolean): void {
-    const { lastIndex, lastTerm } = this.#log
+  #requestVotes(force: boolean): void {
+    const passiveId = findPassiveWitness(this.membership)?.id
     for (const to of voterIds(this.membership)) {
-      if (to !== this.id) this.#send(to, { type, lastIndex, lastTerm, force }, term)
+      if (to !== this.id && to !== passiveId) this.#requestVote(to, force)
     }
+  }
+
+  #askPassiveWitness(): void {
+    const witness = findPassiveWitness(this.membership)
+    if (witness !== undefined) this.#requestVote(witness.id, false)
+  }
+
+  #requestVote(to: MemberId, force: boolean): void {
+    const { lastIndex, lastTerm } = this.#log
+    if (this.#role === 'preCandidate')
+      this.#send(to, { type: 'preVote', lastIndex, lastTerm, force }, this.#term + 1)
+    else this.#send(to, { type: 'vote', lastIndex, lastTerm, force })
   }
 
   #countVote(from: MemberId, granted: boolean): void {
@@ -386,6 +414,8 @@ export class RaftCore {
       },
       message,
     )
+    // Beside a passive witness, a refusal ends the candidate's attempt. So only a member that could lead may send one.
+    if (isPreVote && !granted && this.#hasPassiveWitness() && !this.#mayCampaign()) return
     // A granted pre-vote carries the requested term, not our own.
     this.#send(message.from, { type, granted }, granted ? message.term : this.#term)
     if (!granted || isPreVote) return
@@ -403,9 +433,11 @@ export class RaftCore {
         return
       case 'preVoteReply':
         if (this.#role !== 'preCandidate') return
-        if (!message.granted || message.term === this.#term + 1) {
+        // A server that refuses has the better log. A passive witness must not overrule it, because its object may have
+        // been restored from an earlier version.
+        if (!message.granted && this.#hasPassiveWitness()) this.#becomeFollower(this.#term, undefined)
+        else if (!message.granted || message.term === this.#term + 1)
           this.#countVote(message.from, message.granted)
-        }
         return
       case 'voteReply':
         if (this.#role === 'candidate') this.#countVote(message.from, message.granted)

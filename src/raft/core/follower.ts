@@ -27,3 +27,16 @@ export function handleAppend(log: RaftLog, message: MessageOf<'append'>): Append
   const commit = Math.min(message.commit, lastIndex)
   return { reply: { type: 'appendReply', refused: false, index: lastIndex }, commit }
 }
+
+/**
+ * Whether a leader's log differs from entries that this member has committed. Raft rules that out, unless a voter has
+ * forgotten what it acknowledged, such as a witness that was restored from an earlier copy.
+ */
+export function contradictsCommitted(
+  log: RaftLog,
+  { prevIndex, prevTerm, entries }: MessageOf<'append'>,
+): boolean {
+  const differs = (index: number, term: number) =>
+    index <= log.committed && (log.term(index) ?? term) !== term
+  return differs(prevIndex, prevTerm) || entries.some(({ index, term }) => differs(index, term))
+}

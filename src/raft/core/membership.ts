@@ -33,6 +33,10 @@ export function findWitness(membership: RaftMembership): Member | undefined {
   return membership.members.find((member) => member.witness === true)
 }
 
+export function findPassiveWitness(membership: RaftMembership): Member | undefined {
+  return membership.members.find((member) => member.passive === true)
+}
+
 export function findMember(membership: RaftMembership, id: MemberId): Member | undefined {
   return membership.members.find((member) => member.id === id)
 }

@@ -77,6 +77,11 @@ export class Timers {
     return this.#electionElapsed < this.#electionTicks * this.#backoff
   }
 
+  /** The ticks since the election timer was restarted. */
+  get electionElapsed(): number {
+    return this.#electionElapsed
+  }
+
   get isElectionDue(): boolean {
     return this.#electionElapsed >= this.#electionTimeout
   }

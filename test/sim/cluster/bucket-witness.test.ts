@@ -96,9 +96,9 @@ class Swarm {
     })
   }
 
-  async demote({ name }: Machine): Promise<void> {
+  async setRole({ name }: Machine, Role: 'manager' | 'worker'): Promise<void> {
     const { id, version, spec } = this.manager.view.nodes.by('name', name)[0] ?? assert.fail()
-    await this.manager.control.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
+    await this.manager.control.updateNode({ id, version, spec: { ...spec, Role } })
   }
 
   async until(what: string, condition: () => boolean, timeoutMs = 3 * minuteMs): Promise<void> {
@@ -114,9 +114,9 @@ class Swarm {
   }
 
   /** Cuts a machine's power, and checks that the others accept writes. Then starts it again. */
-  async surviveLossOf(machine: Machine): Promise<void> {
+  async surviveLossOf(machine: Machine, electionMs = 10_000): Promise<void> {
     machine.losePower()
-    await this.until('a leader', () => true, 10_000)
+    await this.until('a leader', () => true, electionMs)
     await this.write()
     await this.cluster.start(machine)
     await this.until(
@@ -293,6 +293,53 @@ for (const [name, [text, damage]] of Object.entries(damages)) {
   })
 }
 
+/** Lets the leader write while the follower is off, and then restores the object to the last version that both saw. */
+async function restoreBehindFollower(swarm: Swarm) {
+  const { leader, follower } = swarm
+  const [path, earlier] = swarm.object
+  follower.losePower()
+  await swarm.write()
+  // The second write puts the commit of the first on the leader's disk.
+  await swarm.write()
+  leader.losePower()
+  swarm.s3.objects.set(path, earlier)
+  return { leader, follower }
+}
+
+withVote(
+  'a restored object does not elect a server that has missed writes, if the other one answers',
+  async (swarm) => {
+    const { leader, follower } = await restoreBehindFollower(swarm)
+    await Promise.all([leader, follower].map((machine) => swarm.cluster.start(machine)))
+    await swarm.untilVote('lost', 0)
+    assert.equal(swarm.leader, leader)
+    assert.equal(swarm.manager.view.configs.size, 2)
+  },
+  seeds(6),
+)
+
+withVote(
+  'if a restored object has cost writes, the server that has them is reported until it rejoins',
+  async (swarm) => {
+    const { cluster } = swarm
+    const { leader, follower } = await restoreBehindFollower(swarm)
+    await cluster.start(follower)
+    await swarm.until('a leader', () => true)
+    // From here on, the two logs differ, which the observers would report.
+    cluster.observers.length = 0
+    await swarm.write()
+    await cluster.start(leader)
+    await pause(cluster.world, minuteMs)
+    assert.ok(cluster.problems().some(({ kind }) => kind === 'manager-unreachable'))
+    await assert.rejects(leader.manager?.readBarrier() ?? assert.fail(), /does not have a leader/)
+
+    await swarm.setRole(leader, 'worker')
+    await swarm.until('a worker', () => leader.manager === undefined)
+    await swarm.setRole(leader, 'manager')
+    await swarm.untilVote('ready', 1)
+  },
+)
+
 history('the bucket votes exactly while the swarm has two managers', async (swarm) => {
   await swarm.start(1)
   await swarm.label(true)
@@ -305,14 +352,14 @@ history('the bucket votes exactly while the swarm has two managers', async (swar
   assert.equal(swarm.s3.objects.size, 0)
   assert.equal(swarm.manager.members.bucketWitnessId, undefined)
 
-  await swarm.demote(swarm.cluster.machines[2] ?? assert.fail())
+  await swarm.setRole(swarm.cluster.machines[2] ?? assert.fail(), 'worker')
   await swarm.untilVote('ready', 1)
   await swarm.surviveLossOf(swarm.leader)
 })
 
 withVote('a demotion while the bucket is away leaves a manager that works', async (swarm) => {
   swarm.s3.isAway = true
-  await swarm.demote(swarm.follower)
+  await swarm.setRole(swarm.follower, 'worker')
   await swarm.untilVote('unused', 0)
   await swarm.write()
 })
@@ -322,18 +369,28 @@ withVote('the survivor keeps the vote that it needs, until the lost server is de
   leader.losePower()
   await swarm.untilVote('ready', 0)
   await assert.rejects(swarm.label(false), /no quorum without the bucket's vote/)
-  await swarm.demote(leader)
+  await swarm.setRole(leader, 'worker')
   await swarm.untilVote('unused', 0)
   swarm.s3.isAway = true
   await swarm.write()
 })
+
+for (const fault of ['power loss', 'kill']) {
+  withVote(`the vote stays if the label is removed right after the follower's ${fault}`, async (swarm) => {
+    const repair = faults[fault]?.(swarm.cluster, swarm.follower)
+    await swarm.cluster.attempt('remove the label', () => swarm.label(false))
+    await pause(swarm.cluster.world, 10_000)
+    await swarm.write()
+    await repair?.()
+  })
+}
 
 withVote('a new server can join the survivor before the lost one is demoted', async (swarm) => {
   const { leader } = swarm
   leader.losePower()
   await swarm.untilVote('ready', 0)
   assert.ok(await swarm.operator.join(build, 'manager'))
-  await swarm.demote(leader)
+  await swarm.setRole(leader, 'worker')
   await swarm.untilVote('ready', 1)
   await swarm.surviveLossOf(swarm.leader)
 })
@@ -362,7 +419,7 @@ withVote('the target cannot move, but can get new credentials and a new key', as
   await pause(swarm.cluster.world, minuteMs)
   await swarm.write()
   await swarm.cluster.start(follower)
-  await swarm.until('a new witness', () => !swarm.s3.objects.has(path))
+  await swarm.until('a new witness', () => !swarm.s3.objects.has(path) && swarm.s3.objects.size > 0)
   await swarm.untilVote('ready', 1)
   assert.match(swarm.object[0], /^\/backups\/key-\w+\/witness\//)
   await swarm.surviveLossOf(swarm.leader)
@@ -403,7 +460,8 @@ withVote(
     }
     await swarm.untilVote('ready', 1)
     await operator.write()
-    await swarm.surviveLossOf(swarm.leader)
+    // Many elections in a row lengthen the election timeout.
+    await swarm.surviveLossOf(swarm.leader, minuteMs)
   },
   seeds(2, 40),
 )

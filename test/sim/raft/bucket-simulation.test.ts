@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { firstSeed, seedCount, seeds } from '../seeds.js'
-import type { SimulationOptions } from './options.js'
 import { pauseMs, Scene } from './scene.js'
-import { simulate } from './simulation.js'
+import { simulate, Simulation } from './simulation.js'
 
 const played = seedCount(50, 2000)
 /** Longer than in other worlds, because an election with a slow bucket takes seconds. */
@@ -29,27 +28,38 @@ test(`${played} seeds: two servers and a bucket with late, lost and repeated wri
   for (const [name, count] of totals) assert.ok(count > played / 10, `${name}: ${count}`)
 })
 
-const flaws: readonly [NonNullable<SimulationOptions['bucket']>['flaw'], RegExp][] = [
-  [
-    'ignores If-Match',
-    /two leaders|differs from others|without committed entry|replaced|two different entries|stale read/,
-  ],
-  ['caches reads', /stale read/],
-]
+test('caught: a bucket that ignores If-Match', async (t) => {
+  // The flaw may also just cost the cluster its witness. That is no proof that the simulation checks safety.
+  const isUnsafe = /two leaders|differs from others|without committed entry|two different entries|stale read/
+  for (let seed = 1; seed <= 200; seed++) {
+    const options = { seed, bucket: { flaw: 'ignores If-Match' }, faultsMs } as const
+    const failure = await simulate(options).catch((error: unknown) => error)
+    const [line = ''] = failure instanceof Error ? failure.message.split('\n') : []
+    if (isUnsafe.test(line)) return t.diagnostic(line)
+  }
+  assert.fail('no seed noticed')
+})
 
-for (const [flaw, violation] of flaws) {
-  test(`caught: a bucket that ${flaw}`, async (t) => {
-    for (let seed = 1; seed <= 500; seed++) {
-      const failure = await simulate({ seed, bucket: { flaw }, faultsMs }).catch((error: unknown) => error)
-      if (!(failure instanceof Error)) continue
-      const [line = ''] = failure.message.split('\n')
-      t.diagnostic(line)
-      // A flaw may also cost the cluster its witness. That is no proof that the simulation checks safety.
-      if (violation.test(line)) return
-    }
-    assert.fail('no seed noticed')
-  })
+/** Parts two idle servers, so that the follower gets the bucket's vote and writes. Then clients read on both. */
+async function readAfterTakeOver(flaw?: 'caches reads'): Promise<void> {
+  const sim = new Simulation({ seed: firstSeed, bucket: { delayMs: 20, flaw }, quiet: true })
+  await sim.start()
+  await sim.runUntil(10_000)
+  const servers = [...sim.members.values()]
+  const follower = servers.find(({ leads }) => !leads) ?? assert.fail()
+  sim.network.isolate(follower.id)
+  for (let step = 0; step < 100; step++) {
+    sim.clients.write(follower)
+    sim.clients.readSome()
+    await sim.runUntil(sim.clock.nowMs + 50)
+  }
+  assert.ok(sim.oracle.counts.acknowledged > 0)
 }
+
+test('a deposed leader serves no read, unless its heartbeats are answered from a cache', async () => {
+  await readAfterTakeOver()
+  await assert.rejects(readAfterTakeOver('caches reads'), /stale read/)
+})
 
 test('the same seed gives the same trace with a bucket', async () => {
   const [first, second] = [await simulate({ seed: 7, bucket: {} }), await simulate({ seed: 7, bucket: {} })]

@@ -36,7 +36,7 @@ export class SimulatedBucket {
     const { flaw } = this.#sim.options.bucket ?? {}
     const store: ObjectStore = {
       read: (name) => {
-        const isCached = flaw === 'caches reads' && this.#sim.hasFaults
+        const isCached = flaw === 'caches reads'
         return this.#request(from, alive, false, () => this.#read(name, isCached ? from : undefined))
       },
       write: (name, text, etag) =>

@@ -21,8 +21,8 @@ export class SimulatedMember {
   readonly isWitness: boolean
   readonly #sim: SimulationContext
   readonly #disk: SimulatedDisk
-  /** The highest counter of each witness in the bucket. It survives a crash. */
-  readonly #seenCounters = new Map<MemberId, number>()
+  /** The last version of the bucket's object that this member has seen. It survives a crash. */
+  #lastSeen: string | undefined
   #bucketTransport: BucketTransport | undefined
   #driver: RaftDriver | undefined
   #machine: RegisterMachine | undefined
@@ -239,9 +239,9 @@ export class SimulatedMember {
     if (bucket === undefined) return wire
     this.#bucketTransport = new BucketTransport(env, wire, {
       locate: (id) => bucket.locate(id, this.id, alive),
-      seen: {
-        get: (id) => this.#seenCounters.get(id) ?? 0,
-        set: (id, counter) => Promise.resolve(void this.#seenCounters.set(id, counter)),
+      lastSeen: {
+        read: () => Promise.resolve(this.#lastSeen),
+        replace: (text) => Promise.resolve(void (this.#lastSeen = text)),
       },
       receive: (replies) => {
         for (const { from, type, term } of replies) sim.trace('deliver', from, this.id, type, term)
