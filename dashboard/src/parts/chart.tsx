@@ -50,6 +50,8 @@ interface ChartProps {
   readonly lines?: readonly { readonly kind: string; readonly name: string; readonly amount: number }[]
   /** Each gets a vertical line. */
   readonly marks: readonly Pick<UsageMark, 'kind' | 'at'>[]
+  /** Set if the page shows one `MarkLegend` for several graphs. */
+  readonly sharesLegend?: boolean
   readonly isBad?: boolean
   /** Called with the middle of the step that the user has clicked. */
   readonly onPick?: (atMs: number) => void
@@ -67,6 +69,27 @@ function countMarks(kind: string, number: number): string {
   return `${formatNumber(number)} ${number === 1 ? singular : plural}`
 }
 
+type MarkProps = Pick<ChartProps, 'marks' | 'startMs'>
+
+/** Groups the marks that lie within a graph by their kind. */
+function groupMarks({ marks, startMs }: MarkProps) {
+  const within = marks.filter(({ at }) => Date.parse(at) >= startMs)
+  return [...group(within, ({ kind }) => kind)]
+}
+
+/** The entries of a legend that explain the vertical lines. */
+export function MarkLegend(props: MarkProps) {
+  return (
+    <>
+      {groupMarks(props).map(([kind, { length }]) => (
+        <span key={kind} class={kind}>
+          {countMarks(kind, length)}
+        </span>
+      ))}
+    </>
+  )
+}
+
 /** Shows values over time. Pointing at a moment shows its value. */
 export function Chart(props: ChartProps) {
   const { title, values, startMs, stepMs, current, text, unit = '', lines = [], isBad, onPick } = props
@@ -74,13 +97,8 @@ export function Chart(props: ChartProps) {
   const width = Math.max(1, values.length)
   const peak = Math.max(0, ...values.map(Number), unit === '' ? (current ?? 0) : 0)
   const top = Math.max(1, peak, ...lines.map(({ amount }) => amount))
-  const placed = props.marks.map(({ kind, at }) => ({ kind, x: (Date.parse(at) - startMs) / stepMs }))
-  const marks = [
-    ...group(
-      placed.filter(({ x }) => x >= 0),
-      ({ kind }) => kind,
-    ),
-  ]
+  const drawMark = ({ at }: Pick<UsageMark, 'at'>) =>
+    `M${Math.min((Date.parse(at) - startMs) / stepMs, width)},0V100`
   const shown = pointed === undefined ? current : (values[pointed] ?? undefined)
 
   function findStep({ clientX, currentTarget }: { clientX: number; currentTarget: Element }): number {
@@ -106,11 +124,7 @@ export function Chart(props: ChartProps) {
               {name} {text(amount)}
             </span>
           ))}
-          {marks.map(([kind, { length }]) => (
-            <span key={kind} class={kind}>
-              {countMarks(kind, length)}
-            </span>
-          ))}
+          {!props.sharesLegend && <MarkLegend {...props} />}
         </span>
       </figcaption>
       <svg
@@ -122,8 +136,8 @@ export function Chart(props: ChartProps) {
         onPointerLeave={() => setPointed(undefined)}
         onClick={(event) => onPick?.(startMs + (findStep(event) + 0.5) * stepMs)}
       >
-        {marks.map(([kind, own]) => (
-          <path key={kind} class={kind} d={own.map(({ x }) => `M${Math.min(x, width)},0V100`).join('')} />
+        {groupMarks(props).map(([kind, own]) => (
+          <path key={kind} class={kind} d={own.map(drawMark).join('')} />
         ))}
         <Area values={values} top={top} />
         {lines.map(({ kind, amount }) => (

@@ -11,7 +11,7 @@ import { formatBytes, formatClock, formatCpus, formatDuration, formatNumber } fr
 import { logsHref } from '../model/log-search.js'
 import type { Mark } from '../model/marks.js'
 import { navigate } from '../router.js'
-import { Chart } from './chart.js'
+import { Chart, MarkLegend } from './chart.js'
 import { Await, First, Section } from './layout.js'
 import { MarkIcon } from './mark.js'
 import { Missing } from './missing.js'
@@ -122,7 +122,7 @@ function Charts({ scope, current, history }: HistoryProps & { readonly history: 
     return setNotice(<NoLogs ranked={ranked} at={at} />)
   }
 
-  const common = { startMs: Date.parse(history.start), stepMs, marks }
+  const common = { startMs: Date.parse(history.start), stepMs, marks, sharesLegend: true }
   const buildProps = (figure: Figure, values: readonly (number | null)[]) => ({
     ...common,
     values,
@@ -179,6 +179,9 @@ function Charts({ scope, current, history }: HistoryProps & { readonly history: 
           />
         </div>
       )}
+      <p class="legend">
+        <MarkLegend {...common} />
+      </p>
       {notice !== '' && <p role="status">{notice}</p>}
     </>
   )
