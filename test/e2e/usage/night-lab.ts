@@ -228,6 +228,9 @@ export class NightLab {
     await host.startEngine()
     await skepd.restart('SIGKILL')
     await eventually('the blog to be back', async () => (await this.#visit('blog')) === 200)
+    // The proxy's counts can miss the next sample, and the fast clock would spread them over half an hour.
+    await this.#untilSampled(2)
+    await this.#untilSampled(2)
     return rebootMs
   }
 
