@@ -25,7 +25,8 @@ test(
       await skepd.restart()
       const history = await eventually('the history', async () => {
         const read = (await skepd.request('GET', '/skep/v1/usage/history')).json() as UsageHistory
-        return read.warnings.length === 0 && read
+        // A swarm that is only seconds old has no step yet.
+        return read.warnings.length === 0 && read.memoryBytes.some(Boolean) && read
       })
       return { history, bytes: await (await gaugeOf(skepd.pid)).usedBytes(true) }
     }
