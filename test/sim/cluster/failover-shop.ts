@@ -7,6 +7,7 @@ import { repositoryAccess, swarmRepository } from '../../../src/model/backups/ba
 import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { NodeSpec } from '../../../src/model/spec/index.js'
+import { FakeS3, fakeS3Credentials } from '../../lib/fakes/fake-s3.js'
 import { SimulatedBucket } from './bucket.js'
 import type { Build } from './builds.js'
 import type { Cluster } from './cluster.js'
@@ -21,7 +22,7 @@ export const delayMs = 60_000
 export const image = 'app:1'
 export const target = {
   url: 's3:https://s3/backups',
-  credentials: '',
+  credentials: fakeS3Credentials,
   key: formatUnlockKey(Buffer.alloc(32, 1)),
   image: 'restic',
 }
@@ -31,8 +32,8 @@ export const labels = {
   'skep.failover': `${delayMs}ms`,
 }
 
-/** The role of a machine that joins the first manager. */
-export type Joiner = 'manager' | 'worker' | 'witness'
+/** The role of a machine that joins the first manager, or the vote of the bucket. */
+export type Joiner = 'manager' | 'worker' | 'witness' | 'bucket'
 
 export async function setBackupTarget({ control, view, getCallee, nodeId }: Manager): Promise<void> {
   await getCallee(nodeId).call(backupCalls.open, {
@@ -50,6 +51,8 @@ export class FailoverShop {
   readonly cluster: Cluster
   readonly operator: Operator
   readonly bucket: SimulatedBucket
+  /** The machines whose requests for the bucket's vote get no response. */
+  readonly withoutVote = new Set<Machine>()
   /** The machine of each start of the database. */
   readonly starts: Machine[] = []
   /** The machines on which a restore has read the bucket, and that have not handed the database on since. */
@@ -62,8 +65,11 @@ export class FailoverShop {
     this.bucket = new SimulatedBucket(cluster.world)
     this.bucket.onPublish = ({ isTorn }) => isTorn && fail('a torn copy was published')
     this.bucket.onRestore = (name) => this.#restored.add(name)
+    const s3 = new FakeS3()
+    s3.travel = () => this.wait(cluster.world.chance.between(5, 60))
     cluster.equip = (machine) => {
       machine.bucket = this.bucket
+      machine.web = s3.web(() => !this.withoutVote.has(machine))
       machine.engine.onStart(({ spec }) => {
         if (spec.image !== image) return
         if (this.writers.length > 1)
@@ -106,9 +112,10 @@ export class FailoverShop {
   ): Promise<void> {
     const { operator } = this
     await operator.init(build)
-    for (const role of roles) assert.ok(await operator.join(build, role))
+    for (const role of roles) if (role !== 'bucket') assert.ok(await operator.join(build, role))
     const { control } = this.manager
     await setBackupTarget(this.manager)
+    if (roles.includes('bucket')) await this.#giveBucketVote()
     const TaskTemplate = {
       ContainerSpec: { Image: image, Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] },
       RestartPolicy: { Condition: 'on-failure' },
@@ -119,6 +126,18 @@ export class FailoverShop {
     await this.settle()
     await this.backUp()
     assert.equal(this.job?.failure, undefined)
+  }
+
+  async #giveBucketVote(): Promise<void> {
+    const { control, view } = this.manager
+    const { version, spec } = requireCluster(view)
+    const rotations = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    await control.updateSwarm({
+      version,
+      spec: { ...spec, Labels: { 'skep.witness': 'bucket' } },
+      ...rotations,
+    })
+    await this.until("the bucket's vote", () => requireCluster(view).bucketWitness?.checks.length === 2)
   }
 
   /** Changes the labels of `start`. An empty value removes one. */

@@ -1,4 +1,4 @@
-// `skep.failover` on two servers with a third vote. `FailoverShop` fails a seed with two writers, or a start on old files.
+// `skep.failover` on two servers and a bucket that votes. `FailoverShop` fails a seed with two writers, or a start on old files.
 import assert from 'node:assert/strict'
 import { history, injectFault, type Play } from './failover-history.js'
 import { delayMs, type FailoverShop } from './failover-shop.js'
@@ -14,12 +14,14 @@ const outages = [
 ]
 
 function twoServers(name: string, play: Play): void {
-  history(name, play, ['manager', 'witness'])
+  history(name, play, ['manager', 'bucket'])
 }
 
 function otherServer({ cluster, dataNode }: FailoverShop): Machine {
   return cluster.machines.find((machine) => machine !== dataNode && !machine.witness) ?? assert.fail()
 }
+
+const hasLease = ({ manager }: FailoverShop) => manager.view.localVolumes.list().some(({ lease }) => lease)
 
 /** Restarts the other server's skepd if it leads. Then makes a backup, so that the database can fail over. */
 async function prepare(shop: FailoverShop, leader: Machine): Promise<void> {
@@ -32,10 +34,20 @@ async function prepare(shop: FailoverShop, leader: Machine): Promise<void> {
     await shop.until('the handover', () => cluster.leader === leader)
   }
   await shop.backUp()
-  await shop.until('the lease', () => shop.manager.view.localVolumes.list().some(({ lease }) => lease))
+  await shop.until('the lease', () => hasLease(shop))
 }
 
-/** Drops the packets between the servers. Both still reach the third vote. */
+/** Injects a fault that also keeps the server from the bucket's vote. */
+function loseServer(shop: FailoverShop, fault: string, server: Machine): () => unknown {
+  const repair = injectFault(shop, fault, server)
+  shop.withoutVote.add(server)
+  return () => {
+    shop.withoutVote.delete(server)
+    return repair()
+  }
+}
+
+/** Drops the packets between the servers. Both still reach the bucket. */
 function partition(shop: FailoverShop): () => void {
   const { cut } = shop.cluster.network
   const [one, other] = [shop.dataNode.address, otherServer(shop).address]
@@ -48,7 +60,7 @@ for (const role of ['leader', 'follower']) {
     for (const fault of outages) {
       const [old, other] = [shop.dataNode, otherServer(shop)]
       await prepare(shop, role === 'leader' ? old : other)
-      const repair = injectFault(shop, fault, old)
+      const repair = loseServer(shop, fault, old)
       await shop.untilLeft(old)
       await repair()
       await shop.settle()
@@ -60,7 +72,7 @@ for (const role of ['leader', 'follower']) {
     for (const fault of outages) {
       const other = otherServer(shop)
       await prepare(shop, role === 'leader' ? other : shop.dataNode)
-      const repair = injectFault(shop, fault, other)
+      const repair = loseServer(shop, fault, other)
       await shop.wait(2 * delayMs)
       await repair()
       await shop.settle()
@@ -80,3 +92,49 @@ for (const role of ['leader', 'follower']) {
     assert.deepEqual(shop.starts, winner === old ? [old] : [old, winner])
   })
 }
+
+twoServers(
+  'while the bucket cannot vote, the loss of the other server does not stop the database',
+  async (shop) => {
+    const other = otherServer(shop)
+    await prepare(shop, other)
+    for (const machine of shop.cluster.machines) shop.withoutVote.add(machine)
+    await shop.until('the end of the lease', () => !hasLease(shop))
+    assert.match(shop.job?.unready?.reason ?? '', /too few managers/)
+    await shop.wait(10_000)
+    other.losePower()
+    await shop.wait(2 * delayMs)
+    assert.deepEqual([shop.cluster.leader, shop.starts.length, shop.writers.length], [undefined, 1, 1])
+  },
+)
+
+twoServers('random faults of the servers and of the vote never give two writers', async (shop) => {
+  const {
+    machines,
+    world: { chance },
+  } = shop.cluster
+  await shop.relabel({ 'skep.backup': '* * * * *' })
+  for (let round = 0; round < 4; round++) {
+    const repair = injectFault(shop, chance.pick(outages), chance.pick(machines))
+    for (let change = 0; change < 3; change++) {
+      shop.withoutVote.clear()
+      for (const machine of machines) if (chance.perMille(400)) shop.withoutVote.add(machine)
+      await shop.wait(chance.below(delayMs))
+    }
+    shop.withoutVote.clear()
+    await repair()
+    await shop.until('a leader', () => shop.cluster.leader !== undefined)
+    await shop.settle()
+  }
+})
+
+history(
+  'the database also fails over beside a witness on a third machine',
+  async (shop) => {
+    const old = shop.dataNode
+    await prepare(shop, old)
+    injectFault(shop, 'isolation', old)
+    await shop.untilLeft(old)
+  },
+  ['manager', 'witness'],
+)
