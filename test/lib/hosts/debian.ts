@@ -18,7 +18,7 @@ const execute = promisify(execFile)
 export interface DebianOptions {
   /** `bookworm` is Debian 12 with Docker 20.10, and `trixie` is Debian 13. */
   readonly suite?: string
-  /** A new server: it has sshd, sudo and ufw, but no Docker. Its apt has a mirror with what `skep host add` installs. */
+  /** A new server: it has sshd, sudo and ufw, but no Docker. Its apt has a mirror with what `skep host add` and the guides install. */
   readonly bare?: boolean
   /** Replaces Debian 13's engine with the current one. */
   readonly currentDocker?: boolean
@@ -257,11 +257,11 @@ echo 'deb [trusted=yes] file:/srv/mirror ./' >"$1/etc/apt/sources.list"`
 function installed(suite: string, bare: boolean): string {
   const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io docker-cli'
   const forSkep = `${docker} iptables nftables conntrack`
+  const forGuides = 'keepalived curl jq'
+  const mirrored = `${forSkep} ${forGuides} apparmor ca-certificates wireguard-tools wireguard-go`
   const flags = [
     `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server sudo ufw' : forSkep}`,
-    ...(bare
-      ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates wireguard-tools wireguard-go`)}`]
-      : []),
+    ...(bare ? [`--customize-hook=${makeMirror(mirrored)}`] : []),
   ]
   return cachedFile(`debian-${suite}${bare ? '-bare' : ''}`, flags, (scratch) => {
     const root = join(scratch, 'root')

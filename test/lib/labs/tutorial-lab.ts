@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { proxySpec } from '../../../src/features/https/cli/proxy-service.js'
 import { importAppImage } from '../images/app-images.js'
-import { Bucket, importRestic } from '../servers/bucket.js'
+import { Bucket, importRestic, type BucketServer } from '../servers/bucket.js'
 import { importBusybox } from '../images/busybox.js'
 import { copyPrograms, copySource } from '../hosts/copy-source.js'
 import { Debian } from '../hosts/debian.js'
@@ -55,15 +55,26 @@ export async function prepareLaterHost(host: Debian): Promise<void> {
 }
 
 /** Returns a function that adds a test. Each builds on the earlier ones, so a failure skips the rest. */
-export function labSteps(lab: () => TutorialLab): (name: string, work: () => Promise<void>) => void {
+export function labSteps(
+  lab: () => TutorialLab,
+): (name: string, work: (t: TestContext) => Promise<void>) => void {
   let hasFailed = false
   return (name, work) =>
     void test(name, async (t) => {
       if (hasFailed) return t.skip('an earlier step has failed')
       hasFailed = true
-      await lab().describingFailure(work)
+      await lab().describingFailure(() => work(t))
       hasFailed = false
     })
+}
+
+interface LabOptions {
+  readonly servers?: number
+  /** If false, the laptop has a Git clone, and no package. */
+  readonly isPackaged?: boolean
+  readonly bucket?: BucketServer
+  /** Lets the servers come back after `cutPower`. */
+  readonly hasDisks?: boolean
 }
 
 interface RunOptions {
@@ -87,18 +98,21 @@ export class TutorialLab {
   /** The reader's copy of `examples/hello`. */
   readonly project = join(this.home, 'hello')
   readonly pebble = new Pebble(90 * 24 * 3600)
-  readonly bucket = new Bucket()
+  readonly bucket: Bucket
   readonly #switch: Switch
+  readonly #hasDisks: boolean
   /** The `export` and `cd` commands so far, which also apply to later lines. */
   #shellState = ''
 
-  private constructor(at: Switch) {
+  private constructor(at: Switch, { bucket, hasDisks = false }: LabOptions) {
     this.#switch = at
+    this.bucket = new Bucket(bucket)
+    this.#hasDisks = hasDisks
   }
 
-  /** @param isPackaged if false, the laptop has a Git clone, and no package. */
-  static async create({ servers = 3, isPackaged = true } = {}): Promise<TutorialLab> {
-    const lab = new TutorialLab(await Switch.create())
+  static async create(options: LabOptions = {}): Promise<TutorialLab> {
+    const { servers = 3, isPackaged = true } = options
+    const lab = new TutorialLab(await Switch.create(), options)
     const { home, source } = lab
     copySource(source)
     // Stands in for `npm ci`, which would compile SQLite for minutes.
@@ -187,6 +201,12 @@ export class TutorialLab {
     this.#switch.masquerade(numbers, outerAddress)
   }
 
+  /** Drops the packets between two hosts. Both still reach the laptop. @returns a function that ends this. */
+  partition(one: number, other: number): () => void {
+    this.#switch.cut(one, 'both', other)
+    return () => this.#switch.heal(one)
+  }
+
   /** Returns a host by its number, starting at 1. */
   host(number: number): Debian {
     const host = this.hosts[number - 1]
@@ -196,7 +216,8 @@ export class TutorialLab {
 
   /** Boots the next host. Root can log in to all hosts from there, too. */
   async boot(): Promise<Debian> {
-    const host = await Debian.boot({ bare: true, port: { at: this.#switch, number: this.hosts.length + 1 } })
+    const port = { at: this.#switch, number: this.hosts.length + 1 }
+    const host = await Debian.boot({ bare: true, hasDisk: this.#hasDisks, port })
     this.hosts.push(host)
     mkdirSync(host.path('root/.ssh'), { recursive: true })
     const files = { authorized_keys: 'id_ed25519.pub', id_ed25519: 'id_ed25519', config: 'config' }
