@@ -345,7 +345,8 @@ async function problemWith(reader: Reader, { text, output }: PageCommand): Promi
 
 const pages = ['CONTRIBUTING.md', ...userPages()].filter(
   // e2e/docs/tutorial runs the tutorial, and e2e/deploy/recipes and e2e/backups/recipes the recipes.
-  (page) => page !== 'docs/tutorial.md' && page !== 'docs/recipes.md',
+  // e2e/docs/two-servers runs the guide of that name.
+  (page) => !['docs/tutorial.md', 'docs/recipes.md', 'docs/two-servers.md'].includes(page),
 )
 
 function readerFor(t: TestContext): Reader {
