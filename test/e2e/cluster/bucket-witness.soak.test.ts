@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { removeDirectory } from '../../lib/hosts/remove-directory.js'
 import { eventually } from '../../lib/eventually.js'
 import { BackupLab } from '../../lib/labs/backup-lab.js'
@@ -60,6 +61,25 @@ test('the bucket as a witness', { skip: needs('cli', 'engine', 'nftables', 'cond
     assert.match(await lab.run('skep status'), isReady)
     assert.match(await lab.run('skep doctor || true'), /2 of 2 managers answer, the swarm can lose 1/)
     assert.match(await lab.run('skep backup target off', 1), /skep label --rm skep.witness/)
+  })
+
+  await step('an idle day makes fewer than 2,000 requests, with the two backups of the swarm', async () => {
+    const countDuring = async (work: () => Promise<unknown>) => {
+      const before = await bucket.countRequests(hosts.outside)
+      await work()
+      return (await bucket.countRequests(hosts.outside)) - before
+    }
+    await lab.run('skep backup now')
+    const perBackup = await countDuring(() => lab.run('skep backup now'))
+    // This time is the measurement. `sim/cluster/bucket-witness` counts a whole hour, with its test writes.
+    const idleMinutes = 2
+    const whileIdle = await countDuring(() => sleep(idleMinutes * 60_000))
+    const testWrites = 2 * 2 * 24
+    const perDay = (whileIdle * 24 * 60) / idleMinutes + testWrites + 2 * perBackup
+    t.diagnostic(
+      `${whileIdle} requests in ${idleMinutes} minutes, and ${perBackup} for a backup: ${perDay} a day`,
+    )
+    assert.ok(whileIdle > 0 && perDay < 2000)
   })
 
   await step('the other server accepts changes after the death of the leader', async () => {

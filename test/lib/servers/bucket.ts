@@ -70,6 +70,13 @@ export class Bucket {
     server.assertRunning()
   }
 
+  /** Returns how many S3 requests MinIO has answered since its start. */
+  async countRequests(outside: Machine): Promise<number> {
+    const metrics = await outside.exec('curl', '-fsS', 'http://127.0.0.1:9000/minio/metrics/v3/api/requests')
+    const counts = metrics.matchAll(/^minio_api_requests_total\{.*\} (\S+)$/gm)
+    return [...counts].reduce((sum, [, count]) => sum + Number(count), 0)
+  }
+
   async kill(): Promise<void> {
     this.#server?.signal('SIGKILL')
     await this.#server?.exit()
@@ -86,7 +93,13 @@ export class Bucket {
       const flags = ['--addr', ':9000', '--auth-key', `${user},${password}`]
       return outside.spawn('rclone', rclonePath(), ['serve', 's3', ...flags, this.directory])
     }
-    const env = { MINIO_ROOT_USER: user, MINIO_ROOT_PASSWORD: password, MINIO_UPDATE: 'off', HOME: '/run' }
+    const env = {
+      MINIO_ROOT_USER: user,
+      MINIO_ROOT_PASSWORD: password,
+      MINIO_UPDATE: 'off',
+      MINIO_PROMETHEUS_AUTH_TYPE: 'public',
+      HOME: '/run',
+    }
     return outside.spawn('minio', minioPath(), ['server', '--address', ':9000', this.directory], env)
   }
 }
