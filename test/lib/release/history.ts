@@ -8,17 +8,27 @@ import { online } from '../runner/sandbox.js'
 
 const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' }).trim()
 
+/** Lists the changelog's headings that have a date, each with its version. The newest comes first. */
+const listDatedHeadings = () => [
+  ...readFileSync('CHANGELOG.md', 'utf8').matchAll(/^## (\S+) \(\d{4}-\d\d-\d\d\)$/gm),
+]
+
 /**
- * Returns the commit of the newest release that has a date in the changelog, or undefined if none has. Clones may lack
- * the release's tag, so the commit that wrote the date stands in for it.
+ * Returns the commit of the newest release that has a date in the changelog, or undefined if none has.
  * @param except a version to pass over.
- * @throws if the clone lacks that commit.
  */
 export function findNewestRelease(except?: string): string | undefined {
-  const headings = readFileSync('CHANGELOG.md', 'utf8').matchAll(/^## (\S+) \(\d{4}-\d\d-\d\d\)$/gm)
-  const dated = [...headings].find(([, named]) => named !== except)
-  if (dated === undefined) return undefined
-  const [heading, version] = dated
+  const [, version] = listDatedHeadings().find(([, named]) => named !== except) ?? []
+  return version === undefined ? undefined : findRelease(version)
+}
+
+/**
+ * Returns the commit of a release. Clones may lack its tag, so the commit that wrote its date stands in for it.
+ * @throws if the clone lacks that commit.
+ */
+export function findRelease(version: string): string {
+  const [heading] =
+    listDatedHeadings().find(([, named]) => named === version) ?? assert.fail(`no release ${version}`)
   const tag = `v${version}`
   if (git('tag', '--list', tag) !== '') return git('rev-parse', `${tag}^{commit}`)
 
