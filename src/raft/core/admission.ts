@@ -30,6 +30,8 @@ const witnessTypes: ReadonlySet<Message['type']> = new Set([
  */
 const maxWitnessTermLead = 1000
 
+export const divergedText = 'the leader lacks entries that this member has committed'
+
 /**
  * Rejects a message that no correct member would send. This is safe, because Raft tolerates lost messages.
  * @throws {RefusedMessageError}
@@ -47,8 +49,7 @@ export function checkMessage(message: Message, receiver: MemberView): void {
       throw new RefusedMessageError(`the witness names term ${term}`)
   }
   if (!isFromLeader(message)) return
-  if (receiver.hasDiverged === true)
-    throw new RefusedMessageError('the leader lacks entries that this member has committed')
+  if (receiver.hasDiverged === true) throw new RefusedMessageError(divergedText)
   if (term === receiver.term && leaderId !== undefined && leaderId !== from) {
     throw new RefusedMessageError(`two leaders in term ${term}: ${leaderId} and ${from}`)
   }

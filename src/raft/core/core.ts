@@ -1,4 +1,4 @@
-import { checkMessage } from './admission.js'
+import { checkMessage, divergedText } from './admission.js'
 import { Ballot } from './ballot.js'
 import { contradictsCommitted, handleAppend } from './follower.js'
 import { Leader, type LeaderContext } from './leader.js'
@@ -21,6 +21,7 @@ import { Timers } from './timers.js'
 import { replyToStaleTerm, grantsVote, isFromLeader } from './voting.js'
 import {
   NotLeaderError,
+  RefusedMessageError,
   type Entry,
   type MemberId,
   type Message,
@@ -238,9 +239,11 @@ export class RaftCore {
 
   /** Handles a message. @throws {RefusedMessageError} if no correct member would send it. */
   step(message: Message): void {
-    if (message.type === 'append' && message.term >= this.#term)
-      this.#hasDiverged ||= contradictsCommitted(this.#log, message)
     this.check(message)
+    if (message.type === 'append' && message.term >= this.#term && contradictsCommitted(this.#log, message)) {
+      this.#hasDiverged = true
+      throw new RefusedMessageError(divergedText)
+    }
     if (message.term > this.#term && !this.#onHigherTerm(message)) return
     if (message.term < this.#term) {
       const response = replyToStaleTerm(message)

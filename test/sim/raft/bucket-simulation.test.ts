@@ -30,7 +30,8 @@ test(`${played} seeds: two servers and a bucket with late, lost and repeated wri
 
 test('caught: a bucket that ignores If-Match', async (t) => {
   // The flaw may also just cost the cluster its witness. That is no proof that the simulation checks safety.
-  const isUnsafe = /two leaders|differs from others|without committed entry|two different entries|stale read/
+  const isUnsafe =
+    /two leaders|differs from others|without committed entry|lacks entries|two different entries|stale read/
   for (let seed = 1; seed <= 200; seed++) {
     const options = { seed, bucket: { flaw: 'ignores If-Match' }, faultsMs } as const
     const failure = await simulate(options).catch((error: unknown) => error)

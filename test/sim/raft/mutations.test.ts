@@ -45,7 +45,7 @@ for (const [name, seeds, mutation] of mutations) {
       t.diagnostic(failure.message.split('\n')[0] ?? '')
       assert.match(
         failure.message,
-        /two leaders|differs from others|without committed entry|is committed and would be replaced|log ends at|stale read|ended at|two different entries|a term went back|has a gap/,
+        /two leaders|differs from others|without committed entry|is committed and would be replaced|lacks entries that this member has committed|log ends at|stale read|ended at|two different entries|a term went back|has a gap/,
       )
       return
     }
