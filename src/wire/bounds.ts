@@ -107,10 +107,13 @@ function sanitizeValue(schema: SchemaNode, value: unknown): unknown {
   return items.every((item, index) => item === value[index]) ? value : items
 }
 
-/** Returns the member of a union that has the value's `kind`. Returns any other schema as it is. */
+/** Returns a union's only object, or else the one with the value's `kind`. Returns any other schema as it is. */
 function findVariant(schema: SchemaNode, value: object): SchemaNode {
+  if (schema.anyOf === undefined) return schema
+  const objects = schema.anyOf.filter(({ type }) => type === 'object')
+  if (objects.length === 1) return objects[0] ?? schema
   if (!('kind' in value)) return schema
-  return schema.anyOf?.find(({ properties }) => properties?.['kind']?.const === value.kind) ?? schema
+  return objects.find(({ properties }) => properties?.['kind']?.const === value.kind) ?? schema
 }
 
 function sanitizeObject(

@@ -1,4 +1,5 @@
 import { join, posix } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { IoEnv } from '../../../env/io.js'
@@ -176,7 +177,7 @@ export class NodeBackups {
     const exitCode = await execInContainer(this.#env, api, containerId, { Cmd }, { signal, onError })
     if (exitCode === 0) return null
     this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')
-    if (repliesWithFailure === true) return { exitCode, stderr: errors.trim() }
+    if (repliesWithFailure === true) return { exitCode, stderr: stripVTControlCharacters(errors).trim() }
     throw wrongState(
       `the command of skep.backup.before ended with code ${exitCode}: see skepd's log on its node`,
     )

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { Type } from 'typebox'
 import { sleep } from '../../../../src/env/env.js'
 import { withSystemIo } from '../../../../src/env/system-io.js'
-import { backupCalls } from '../../../../src/features/backups/calls.js'
+import { backupCalls, keptErrorChars } from '../../../../src/features/backups/calls.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
+import { defineNodeCall, handle } from '../../../../src/wire/rpc/index.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
 import { execInContainer } from '../../../../src/worker/engine/exec.js'
@@ -19,19 +21,23 @@ const newEngine = () =>
   new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
 const respond = <T>(body: T) => Promise.resolve({ status: 200, headers: {}, body })
 
-test("the errors of skep.backup.before go to the node's log, and into no error text", async (t) => {
-  const engine = newEngine()
-  const stderr = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, 6]), Buffer.from('secret')])
-  t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
-  t.mock.method(engine, 'stream', () => respond(Readable.from([stderr])))
-  const warn = t.mock.method(env.log, 'warn')
+function nodeWith(engine: SimulatedEngine) {
   const backups = new NodeBackups({
     env: withSystemIo(env),
     engine,
     swarmDirectory: '',
     archiveState: () => assert.fail(),
   })
-  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine, { list: async () => [] })))
+  return calleeServing('node', backups.calls(new NodeVolumes(env, engine, { list: async () => [] })))
+}
+
+test("the errors of skep.backup.before go to the node's log, and into no error text", async (t) => {
+  const engine = newEngine()
+  const stderr = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, 6]), Buffer.from('secret')])
+  t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
+  t.mock.method(engine, 'stream', () => respond(Readable.from([stderr])))
+  const warn = t.mock.method(env.log, 'warn')
+  const node = nodeWith(engine)
   await assert.rejects(node.call(backupCalls.prepare, { containerId: 'db', command: 'dump' }), {
     message: /ended with code 3: see skepd's log on its node$/,
   })
@@ -40,6 +46,33 @@ test("the errors of skep.backup.before go to the node's log, and into no error t
     await node.call(backupCalls.prepare, { containerId: 'db', command: 'dump', repliesWithFailure: true }),
     { exitCode: 3, stderr: 'secret' },
   )
+})
+
+test('the output of a failed command loses its colours', async (t) => {
+  const engine = newEngine()
+  const text = Buffer.from('\u001b[31mlocked\u001b[0m\n')
+  const stderr = Buffer.concat([Buffer.from([2, 0, 0, 0, 0, 0, 0, text.length]), text])
+  t.mock.method(engine, 'call', () => respond(Buffer.from('{"Id":"1","Running":false,"ExitCode":3}')))
+  t.mock.method(engine, 'stream', () => respond(Readable.from([stderr])))
+  const args = { containerId: 'db', command: 'dump', repliesWithFailure: true }
+  assert.deepEqual(await nodeWith(engine).call(backupCalls.prepare, args), { exitCode: 3, stderr: 'locked' })
+})
+
+test('the output of a failed command keeps its lines, and a hostile node can add nothing to it', async () => {
+  const reply = { exitCode: 1, stderr: 'first\n\tsecond\u001b\u202e', extra: 'field' }
+  const node = calleeServing('node', [handle(backupCalls.prepare, () => reply)])
+  const prepare = () => node.call(backupCalls.prepare, { containerId: 'db', command: 'dump' })
+  assert.deepEqual(await prepare(), { exitCode: 1, stderr: 'first\n\tsecond' })
+  reply.stderr = 'x'.repeat(keptErrorChars + 1)
+  await assert.rejects(prepare())
+})
+
+test('a node with Skep 0.1.0 ignores the request for the output of a failed command', async () => {
+  const request = Type.Omit(backupCalls.prepare.request.schema, ['repliesWithFailure'])
+  const old = defineNodeCall({ ...backupCalls.prepare, request, reply: Type.Null() })
+  const node = calleeServing('node', [handle(old, () => null)])
+  const args = { containerId: 'db', command: 'dump', repliesWithFailure: true }
+  assert.equal(await node.call(backupCalls.prepare, args), null)
 })
 
 test('a command that floods its output must wait', async (t) => {
