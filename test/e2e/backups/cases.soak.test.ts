@@ -96,7 +96,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     )
     assert.match(
       await lab.run('skep backup now db', 1),
-      /skep.backup.before ended with code 3: see its output with 'skep backup history'/,
+      /skep.backup.before ended with code 3: its output is in the backup's recent runs \('skep backup history'\)/,
     )
     assert.match(await lab.run('skep backup history db'), /^ {2}\| no dump$/m)
     await lab.inTask('db', 'rm -r /d/*')

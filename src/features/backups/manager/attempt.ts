@@ -234,7 +234,7 @@ export class BackupAttempt {
     const failed = `the command of skep.backup.before ended with code ${failure.exitCode}`
     if (failure.stderr === '') throw new Error(`${failed}, and printed no error`)
     this.lastLines = printableLines(failure.stderr).split('\n')
-    throw new Error(`${failed}: see its output with 'skep backup history'`)
+    throw new Error(`${failed}: its output is in the backup's recent runs ('skep backup history')`)
   }
 
   /**
