@@ -129,7 +129,7 @@ export async function collectHistory(
     ),
     ...markBursts(
       hasTraffic ? services : [],
-      histories.flatMap(({ reply }) => reply.bursts),
+      histories.flatMap(({ reply }) => reply.bursts.filter((burst) => isNearRange(burst, range))),
     ),
   ]
   marks.sort((a, b) => a.atMs - b.atMs)
@@ -143,7 +143,8 @@ export async function collectHistory(
     errors: hasTraffic ? sum('errors') : [],
     services: sumServices(
       services,
-      histories.flatMap(({ reply }) => reply.services),
+      // A node counts once for each service, or its repetitions could raise a sum beyond 64 bits.
+      histories.flatMap(({ reply }) => [...new Map(reply.services.map((row) => [row.id, row])).values()]),
       hasTraffic,
     ),
     marks: marks.slice(-maxMarks).map(({ atMs, ...mark }) => ({ at: formatTime(atMs), ...mark })),
@@ -250,6 +251,12 @@ function markStarts(
       text: isReboot ? `node ${name} rebooted` : `skepd restarted on ${name}`,
       nodeId: node.id,
     }))
+}
+
+/** Whether a burst can belong to a range. The margin allows for a node whose clock differs. */
+function isNearRange({ startMs, endMs }: Burst, range: Range): boolean {
+  const [firstMs, lastMs] = [range.startMs - range.stepMs, range.startMs + (range.steps + 2) * range.stepMs]
+  return firstMs <= startMs && startMs < endMs && endMs <= lastMs
 }
 
 /** Marks the bursts of these services only, because a worker can name any service. */

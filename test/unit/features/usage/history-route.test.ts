@@ -177,6 +177,23 @@ for (const role of ['view', 'deploy'] as const) {
   })
 }
 
+test('a hostile node can neither report a burst outside the period, nor count a service twice', async (t) => {
+  const { handlers, get } = await setUp(t)
+  const counts = { requests: 2 ** 50, errors: 2 ** 50 }
+  const row = { id: 'shop_site', peakNanoCpus: 0, peakMemoryBytes: 0, ...counts }
+  handlers.set('b', [
+    handle(historyCall, () => ({
+      series: { nanoCpus: [], memoryBytes: [], diskBytes: [], requests: [], errors: [] },
+      services: Array.from({ length: 100 }, () => row),
+      starts: [],
+      bursts: [{ serviceId: 'shop_site', startMs: 0, endMs: Date.UTC(9000, 0), ...counts }],
+    })),
+  ])
+  const { marks, services, warnings } = await get()
+  assert.deepEqual([warnings, marks.filter(({ kind }) => kind === 'errors')], [[], []])
+  assert.equal(services[0]?.requests, 2 ** 50 + 40)
+})
+
 test('a node with Skep 0.1.0 adds its last hour, and one that does not respond adds nothing', async (t) => {
   const { handlers, get } = await setUp(t)
   const hour = Array.from({ length: 6 }, () => 5)
