@@ -104,9 +104,10 @@ function buildTaskAttributes(before: Task | undefined, after: Task | undefined):
       describeChange('desiredstate', taskStateName(before.desiredState), taskStateName(after.desiredState)),
     )
   }
-  const { err, container } = task.status
+  const { err, failure, container } = task.status
   if (err !== undefined && err !== '') attributes['error'] = err
   if ((container?.exitCode ?? 0) !== 0) attributes['exitCode'] = String(container?.exitCode)
+  if (failure !== undefined) attributes['failure'] = failure
   attributes['name'] = taskName(task)
   if (task.nodeId !== undefined) attributes['node'] = task.nodeId
   if (task.serviceId !== undefined) attributes['service'] = task.serviceId

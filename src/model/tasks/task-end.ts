@@ -40,6 +40,8 @@ export function formatTaskEnd({ state, error = '', failure, exitCode = 0 }: Task
   const detail = error.replace(dockerErrorPrefix, '').replace(/^(?=\S)/, ': ')
   if (neverStarted(state, failure)) return `could not start${onNode}${detail}`
   if (failure === 'unhealthy') return `failed its health check${onNode}${detail}`
+  // Other losses state their cause. After a reboot, the engine makes up the exit code.
+  if (failure === 'lost' && detail === '') return `was lost in a reboot${onNode}`
   // After a failed hook, the exit code is only that of the stop.
   const outcome = exitCode > 0 && failure !== 'hook' ? `exited with code ${exitCode}` : 'failed'
   return `${outcome}${onNode}${detail}`

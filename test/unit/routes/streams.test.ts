@@ -287,7 +287,12 @@ describe('events', () => {
     const task = newObject(aTask({ id: 't1', serviceId, slot: 2, nodeId: 'n1', serviceAnnotations }))
     await store.update((tx) => tx.create('tasks', task))
     env.advance(1000)
-    const status = { ...task.status, state: TaskState.Failed, err: 'task: non-zero exit (3)' }
+    const status = {
+      ...task.status,
+      state: TaskState.Failed,
+      err: 'task: non-zero exit (3)',
+      failure: 'lost' as const,
+    }
     await store.update((tx) => tx.update('tasks', 't1', { status }))
     await store.update((tx) => tx.remove('tasks', 't1'))
     const ask = async (filters: object) =>
@@ -311,6 +316,7 @@ describe('events', () => {
         'state.old': 'pending',
         'state.new': 'failed',
         error: 'task: non-zero exit (3)',
+        failure: 'lost',
         name,
         node: 'n1',
         service: serviceId,

@@ -71,6 +71,8 @@ function markEnd(view: View, task: Task): Mark | undefined {
   // A server that exits with code 0 by itself is as gone as one that fails.
   const hasQuit = hasCompleted(task) && isLive(task)
   if (serviceId === undefined || !(hasFailed(task) || hasQuit)) return undefined
+  // A lost container has not crashed. The reboot or the network owner that caused the loss has its own mark.
+  if (task.status.failure === 'lost') return undefined
   return buildMark(task.updatedAtMs, {
     kind: 'crash',
     key: `crash ${serviceId}`,

@@ -15,6 +15,7 @@ import type { ManagerPart } from '../../../../src/manager/part.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Node } from '../../../../src/model/objects.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
+import type { TaskFailure } from '../../../../src/model/tasks/task-failure.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { SealedFiles } from '../../../../src/node/raft-store/sealed-files.js'
 import { handle } from '../../../../src/wire/rpc/index.js'
@@ -61,13 +62,18 @@ async function setUp(part: ManagerPart = {}) {
   const disk = new SealedFiles(memoryFiles(), '/raft', Sealer.of(Buffer.alloc(32)))
   const start = () => new MarkRecorder(manager, disk)
   let tasks = 0
-  async function endTask(state: TaskState, exitCode: number, desiredState: TaskState = TaskState.Running) {
+  async function endTask(
+    state: TaskState,
+    exitCode: number,
+    desiredState: TaskState = TaskState.Running,
+    failure?: TaskFailure,
+  ) {
     const id = `t${++tasks}`
     const serviceAnnotations = { name: 'shop_web', labels: labelsOf('shop') }
     const task = aTask({ id, serviceId: 'shop_web', nodeId: 'a', serviceAnnotations, desiredState })
     await store.update((tx) => tx.create('tasks', newObject(task)))
     const status = { state, timestampMs: 0, message: '', container: { containerId: id, pid: 0, exitCode } }
-    await store.update((tx) => tx.update('tasks', id, { status }))
+    await store.update((tx) => tx.update('tasks', id, { status: { ...status, ...(failure && { failure }) } }))
     await store.update((tx) => tx.remove('tasks', id))
   }
   const setNode = (state: 'down' | 'ready') =>
@@ -95,6 +101,13 @@ test('a series of crashes is one mark with the first cause, and a task that was 
     'shop_web exited with code 137 on a, 2 in 60 s',
     'shop_web exited with code 0 on a, 1 in 0 s',
   ])
+})
+
+test('a container that was lost in a reboot gets no mark', async () => {
+  const { start, endTask } = await setUp()
+  const { log } = start()
+  await endTask(TaskState.Failed, 255, TaskState.Running, 'lost')
+  assert.deepEqual(log.all, [])
 })
 
 test('a new service gets a mark', async () => {
