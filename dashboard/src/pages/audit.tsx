@@ -5,7 +5,7 @@ import { count } from '../model/format.js'
 import { formatCaller } from '../model/users.js'
 import { addTargetFlags } from '../parts/copy.js'
 import { Choice, chosen, Filter, matchesFilter } from '../parts/filter.js'
-import { Ago, Await } from '../parts/layout.js'
+import { Await, ExactTime } from '../parts/layout.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 import { call } from '../api/http.js'
@@ -13,7 +13,7 @@ import { call } from '../api/http.js'
 const limit = 1000
 
 const columns: readonly Column<AuditRecord>[] = [
-  { title: 'When', kind: 'unbroken', cell: ({ time }) => <Ago time={time} /> },
+  { title: 'When', kind: 'unbroken', cell: ({ time }) => <ExactTime time={time} /> },
   { title: 'User', cell: ({ user }) => formatCaller(user) },
   { title: 'From', kind: 'unbroken', cell: ({ from }) => from },
   { title: 'Action', kind: 'wide', cell: ({ action }) => action },

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { now } from '../api/derived.js'
 import type { Loaded } from '../api/use.js'
-import { formatAgo } from '../model/format.js'
+import { formatAgo, formatExactDate } from '../model/format.js'
 
 interface Parent {
   readonly children: ComponentChildren
@@ -32,6 +32,15 @@ export function Ago({ time }: { readonly time: string }) {
   return (
     <time dateTime={time} title={new Date(time).toLocaleString()}>
       {formatAgo(time, now.value)}
+    </time>
+  )
+}
+
+/** Shows a time to the second, for lists that a person compares with logs. */
+export function ExactTime({ time }: { readonly time: string }) {
+  return (
+    <time dateTime={time} title={formatAgo(time, now.value)}>
+      {formatExactDate(time)}
     </time>
   )
 }

@@ -1,8 +1,7 @@
-import { now } from '../api/derived.js'
 import type { Revision } from '../api/types.js'
-import { formatAgo } from '../model/format.js'
 import type { Moment } from '../model/timeline.js'
 import { Changes } from './changes.js'
+import { ExactTime } from './layout.js'
 import { MarkIcon } from './mark.js'
 
 interface TimelineProps {
@@ -21,9 +20,7 @@ export function Timeline({ moments, empty, onRollBack }: TimelineProps) {
         const { time, mark, text, detail, href, logsHref, times, revision } = moment
         return (
           <li key={`${time} ${text} ${detail}`}>
-            <time dateTime={new Date(time).toISOString()} title={new Date(time).toLocaleString()}>
-              {formatAgo(time, now.value)}
-            </time>
+            <ExactTime time={new Date(time).toISOString()} />
             <MarkIcon mark={mark} />
             <div>
               {href === undefined ? <strong>{text}</strong> : <a href={href}>{text}</a>}
