@@ -1,5 +1,12 @@
 /** Functions that format values for display. */
 
+import { escapedLines } from '../../../src/model/text/printable.js'
+import { shell } from '../../../src/model/text/shell.js'
+
+/** Quotes a container's command as for a shell, but keeps the lines of a script. */
+export const formatCommand = (command: readonly string[]): string =>
+  escapedLines(command.map((word) => shell`${word}`).join(' '))
+
 export function formatBytes(count: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
   const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.abs(count) || 1) / 10)))

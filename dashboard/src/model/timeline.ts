@@ -1,5 +1,6 @@
 import { formatTaskEnd } from '../../../src/model/tasks/task-end.js'
-import type { Revision, SwarmEvent } from '../api/types.js'
+import { taskFailures } from '../../../src/model/tasks/task-failure.js'
+import type { Revision, SwarmEvent, Task } from '../api/types.js'
 import { shortImage } from './format.js'
 import { logsHref } from './log-search.js'
 import type { Mark } from './marks.js'
@@ -67,6 +68,7 @@ export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
       const end = formatTaskEnd({
         state,
         error: attributes['error'],
+        failure: taskFailures.find((failure) => failure === attributes['failure']),
         exitCode: Number(attributes['exitCode'] ?? 0),
       })
       return {
@@ -83,6 +85,19 @@ export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
     default:
       return undefined
   }
+}
+
+/** Selects the events of the nodes that have run a service. The events of its tasks cover those that are deleted. */
+export function selectNodeEvents(
+  nodeEvents: readonly SwarmEvent[],
+  tasks: readonly Pick<Task, 'NodeID'>[],
+  taskEvents: readonly SwarmEvent[],
+): readonly SwarmEvent[] {
+  const nodeIds = new Set([
+    ...tasks.map(({ NodeID }) => NodeID),
+    ...taskEvents.map(({ Actor }) => Actor.Attributes['node']),
+  ])
+  return nodeEvents.filter(({ Actor }) => nodeIds.has(Actor.ID))
 }
 
 const buildLink = (kind: string, id: string, action: string) =>

@@ -1,4 +1,3 @@
-import { commandLine } from '../../../src/model/text/shell.js'
 import { changeImage, removeService, getReplicaCount, rollBack, runNow, scale } from '../actions/services.js'
 import { now, serviceName, getStackName, stateOf, tasksByService } from '../api/derived.js'
 import { fetchEventsSince } from '../api/events.js'
@@ -8,11 +7,19 @@ import type { Port, Revision, Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { formatLastRun, formatSchedule } from '../model/cron.js'
-import { formatAgo, formatBytes, count, formatCpus, formatDate, shortImage } from '../model/format.js'
+import {
+  formatAgo,
+  formatBytes,
+  count,
+  formatCommand,
+  formatCpus,
+  formatDate,
+  shortImage,
+} from '../model/format.js'
 import { logsHref } from '../model/log-search.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, groupBySlot } from '../model/slots.js'
-import { toMoment, revisionToMoment, timeline } from '../model/timeline.js'
+import { selectNodeEvents, toMoment, revisionToMoment, timeline } from '../model/timeline.js'
 import { CrashesSection } from '../parts/crashes.js'
 import { UsageSection } from '../parts/history.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
@@ -134,7 +141,7 @@ function Facts({ service }: { readonly service: Service }) {
       <Fact name="Reserves">{amounts(Reservations)}</Fact>
       <Fact name="Limits">{amounts(Limits)}</Fact>
       <Fact name="Constraints">{(template.Placement?.Constraints ?? []).join(' and ')}</Fact>
-      <Fact name="Command">{command.length > 0 && <code>{commandLine(command)}</code>}</Fact>
+      <Fact name="Command">{command.length > 0 && <code>{formatCommand(command)}</code>}</Fact>
     </dl>
   )
 }
@@ -173,7 +180,7 @@ interface HistoryProps {
 }
 
 /**
- * Shows spec changes, task failures and node changes in one timeline, so that a cause often appears right below its
+ * Shows spec changes, task failures and changes of its nodes in one timeline, so that a cause often appears right below its
  * effect.
  */
 function History({ service, revisions }: HistoryProps) {
@@ -185,7 +192,8 @@ function History({ service, revisions }: HistoryProps) {
       fetchEventsSince(since, { type: ['task'], service: [ID] }),
       fetchEventsSince(since, { type: ['node'], event: ['update'] }),
     ])
-    return [...tasks, ...nodes].flatMap((event) => toMoment(event) ?? [])
+    const ownNodes = selectNodeEvents(nodes, tasksByService.value.get(ID) ?? [], tasks)
+    return [...tasks, ...ownNodes].flatMap((event) => toMoment(event) ?? [])
   })
   return (
     <Await loaded={events}>

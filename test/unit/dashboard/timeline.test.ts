@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SwarmEvent } from '../../../dashboard/src/api/types.js'
-import { toMoment, timeline } from '../../../dashboard/src/model/timeline.js'
+import { selectNodeEvents, toMoment, timeline } from '../../../dashboard/src/model/timeline.js'
 
 type Attributes = Readonly<Record<string, string>>
 
@@ -46,4 +46,25 @@ test('changes of nodes are shown, and automatic ones are not', () => {
     event('service', 'update', 4, { name: 'web', 'updatestate.new': 'rollback_completed' }),
   ]
   assert.deepEqual(lines(events), ['web rollback completed x1', 'node a availability active → drain x1'])
+})
+
+test('a service has the events of the nodes that run it or ran it, and of no others', () => {
+  const nodeEvents = ['now', 'earlier', 'never'].map((ID) => ({
+    ...event('node', 'update', 1, {}),
+    Actor: { ID, Attributes: {} },
+  }))
+  const taskEvents = [event('task', 'remove', 1, { node: 'earlier' })]
+  assert.deepEqual(selectNodeEvents(nodeEvents, [{ NodeID: 'now' }, {}], taskEvents), nodeEvents.slice(0, 2))
+})
+
+test('a container that a reboot has ended does not look like a crash', () => {
+  const lost = { 'state.new': 'failed', 'service.name': 'web', failure: 'lost' }
+  const events = [
+    event('task', 'state', 2, { ...lost, error: 'task: non-zero exit (255)', exitCode: '255' }),
+    event('task', 'state', 1, { ...lost, error: 'its network owner has stopped' }),
+  ]
+  assert.deepEqual(lines(events), [
+    'web was lost in a reboot x1',
+    'web failed: its network owner has stopped x1',
+  ])
 })
