@@ -22,6 +22,27 @@ export function backupStatus(backup: BackupState): readonly [Mark, string] {
   return ['ok', backup.sizeBytes === undefined ? 'checked' : 'saved']
 }
 
+/**
+ * Finds the backup that a problem of the past was about: the one with a failed run closest to that time.
+ * @param serviceName undefined for the swarm's own jobs.
+ */
+export function findFailedBackup(
+  backups: readonly BackupState[],
+  serviceName: string | undefined,
+  atMs: number,
+): BackupState | undefined {
+  const candidates = backups.filter((backup) =>
+    serviceName === undefined ? backup.volumes.length === 0 : getServiceName(backup) === serviceName,
+  )
+  const failures = candidates.flatMap((backup) =>
+    (backup.runs ?? [])
+      .filter(({ result }) => result === 'failed')
+      .map(({ startedAt, endedAt = startedAt }) => ({ backup, gapMs: Math.abs(Date.parse(endedAt) - atMs) })),
+  )
+  const [closest] = failures.sort((a, b) => a.gapMs - b.gapMs)
+  return closest?.backup ?? (candidates.length === 1 ? candidates[0] : undefined)
+}
+
 export function formatVolumes({ volumes, leftOut = [] }: BackupState): string {
   return [...new Set([...volumes, ...leftOut])]
     .map((name) => (leftOut.includes(name) ? `${name} (not saved)` : name))

@@ -7,6 +7,7 @@ import { formatBytes, count, formatCpus } from '../model/format.js'
 import { toMoment, timeline } from '../model/timeline.js'
 import { Applications } from '../parts/applications.js'
 import { Spark } from '../parts/chart.js'
+import { RecentTroubles } from '../parts/history.js'
 import { UsageWarnings } from '../parts/missing.js'
 import { Await, Section } from '../parts/layout.js'
 import { Problems } from '../parts/problems.js'
@@ -23,6 +24,7 @@ export function OverviewPage() {
     <>
       <Applications />
       <Problems />
+      <RecentTroubles />
       <Section title="Capacity">
         <Capacity />
       </Section>

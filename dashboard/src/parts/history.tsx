@@ -6,12 +6,14 @@ import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
 import { hasLogsBefore } from '../api/log-search.js'
 import type { Resources, ResourceUsage, UsageHistory, UsageMark } from '../api/usage.js'
-import { usePolled } from '../api/use.js'
+import { useLoaded, usePolled } from '../api/use.js'
+import { findFailedBackup } from '../model/backups.js'
 import { formatBytes, formatClock, formatCpus, formatDuration, formatNumber } from '../model/format.js'
 import { logsHref } from '../model/log-search.js'
 import type { Mark } from '../model/marks.js'
 import { navigate } from '../router.js'
 import { Chart, MarkLegend } from './chart.js'
+import { getPageUrl } from './data.js'
 import { Await, First, Section } from './layout.js'
 import { MarkIcon } from './mark.js'
 import { Missing } from './missing.js'
@@ -48,6 +50,21 @@ function fetchHistory({ service, stack, node }: Scope, sinceMs: number, untilMs?
   return call('GET /skep/v1/usage/history', {
     query: { name: service ?? stack, node, since: toTime(sinceMs), until },
   })
+}
+
+/** Says in one line that something went wrong in the last day. It never polls, because a request reaches every node. */
+export function RecentTroubles() {
+  const { data } = useLoaded('', () => fetchHistory({}, Date.now() - 24 * hourMs))
+  const troubles = data?.marks.filter(({ kind, ongoing }) => kind !== 'deployment' && !ongoing) ?? []
+  if (data === undefined || troubles.length === 0) return null
+  return (
+    <p class="quiet">
+      History since {formatClock(data.start)}:{' '}
+      <a href="/ui/history">
+        {troubles.length === 1 ? '1 failure or restart' : `${troubles.length} failures and restarts`}
+      </a>
+    </p>
+  )
 }
 
 export function UsageSection(props: HistoryProps) {
@@ -218,9 +235,16 @@ function describeLength({ at, until, ongoing, count }: UsageMark): string {
   return count > 1 ? `${formatNumber(count)} times ${end}` : end
 }
 
+function BackupLink({ at, serviceName }: UsageMark) {
+  const { data } = useLoaded(at, () => call('GET /skep/v1/backups'))
+  const backup = findFailedBackup(data?.backups ?? [], serviceName, Date.parse(at))
+  return backup ? <a href={getPageUrl(backup)}>Recent runs</a> : <a href="/ui/backups">Backups</a>
+}
+
 /** Returns the links of a mark, to the objects that still exist. */
-function MarkLinks({ at, problemKind, serviceId = '', stackName, nodeId = '' }: UsageMark) {
-  if (problemKind === 'backup') return <a href="/ui/backups">Backups</a>
+function MarkLinks(mark: UsageMark) {
+  const { at, problemKind, serviceId = '', stackName, nodeId = '' } = mark
+  if (problemKind === 'backup') return <BackupLink {...mark} />
   if (tables.service.value.has(serviceId)) {
     return (
       <>

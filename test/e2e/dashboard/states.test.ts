@@ -99,7 +99,7 @@ test('the dashboard claims only what it knows', { skip: needs('cli', 'chromium')
     await docker.ok('service rm report')
   })
 
-  await t.test('a backup lists its runs', async () => {
+  await t.test('a backup lists its runs, and the first page leads to one that failed', async () => {
     // Simulated engines make no backups.
     const [startedAt, endedAt] = ['2027-01-08T03:00:00Z', '2027-01-08T03:00:41Z']
     const backup: BackupState = {
@@ -123,7 +123,33 @@ test('the dashboard claims only what it knows', { skip: needs('cli', 'chromium')
       await page.getByRole('link', { name }).click()
       await shows(/Recent runs.*41 s.*failed the bucket is full.*no space/)
     }
+
+    const mark = { at: endedAt, ongoing: false, count: 1, text: 'it happened', serviceName: 'shop_db' }
+    const marks = [
+      { ...mark, kind: 'deployment', text: 'it was deployed' },
+      { ...mark, kind: 'problem', problemKind: 'backup' },
+    ]
+    await page.route('**/skep/v1/usage/history?*', (route) =>
+      route.fulfill({ json: { ...emptyHistory, marks } }),
+    )
+    await open('')
+    await main.getByRole('link', { name: '1 failure or restart' }).click()
+    await main.getByRole('link', { name: 'Recent runs' }).click()
+    await shows(/Backups of shop_db\.1.*no space/)
     await page.unrouteAll({ behavior: 'wait' })
+  })
+
+  await t.test('a script keeps its lines, and changes have their exact time', async () => {
+    const TaskTemplate = { ContainerSpec: { Image: 'nginx', Command: ['sh', '-c', 'cd /\n  ls\u202e'] } }
+    const body = { Name: 'script', TaskTemplate, Mode: { Replicated: { Replicas: 0 } } }
+    const { ID } = (await skepd.request('POST', '/services/create', { body })).json() as { ID: string }
+    await open(`/services/${ID}`)
+    assert.equal(await page.locator('.facts code').innerText(), "sh -c 'cd /\n  ls\\u202e'")
+    for (const path of ['/changes', '/audit']) {
+      await open(path)
+      assert.match(await main.locator('time').first().innerText(), /^\w+ \d+, \d\d:\d\d:\d\d$/)
+    }
+    await docker.ok('service rm script')
   })
 
   await t.test('a malformed address or time throws no error', async () => {

@@ -51,6 +51,7 @@ test('the morning after a night with five troubles', { skip }, async (t) => {
         await node.skepd.request('GET', '/skep/v1/usage/history')
       ).json() as UsageHistory
       assert.deepEqual(warnings, [])
+      assert.doesNotMatch(JSON.stringify(marks.filter(({ kind }) => kind === 'crash')), /on node-1/)
       for (const [atMs, cause] of expected) {
         const found = marks.filter(({ text }) => cause.test(text))
         assert.equal(found.length, 1, `${cause.source} in ${JSON.stringify(marks, undefined, 1)}`)
@@ -105,8 +106,7 @@ test('the morning after a night with five troubles', { skip }, async (t) => {
     await page.getByText('the payment gateway refused our certificate').first().waitFor()
 
     await page.goBack()
-    await page.getByRole('list', { name: 'Events' }).getByRole('link', { name: 'Backups' }).click()
-    await page.getByRole('link', { name: 'shop_db.1' }).click()
+    await page.getByRole('list', { name: 'Events' }).getByRole('link', { name: 'Recent runs' }).click()
     await page.getByText('dump: table "orders" is locked').first().waitFor()
   })
 

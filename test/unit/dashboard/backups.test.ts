@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BackupState } from '../../../dashboard/src/api/types.js'
-import { buildDataRows, formatVolumes } from '../../../dashboard/src/model/backups.js'
+import { buildDataRows, findFailedBackup, formatVolumes } from '../../../dashboard/src/model/backups.js'
 
 const data = (name: string, fields: Partial<BackupState> = {}): BackupState => ({
   name,
@@ -33,4 +33,19 @@ test('a failed backup stays in sight, and so does the copy on another host', () 
   const web = data('web', { schedule })
   assert.deepEqual(rows(web, data('app', { schedule, problem: 'no room' })), ['app+web: files'])
   assert.deepEqual(rows(web, data('app', { hostname: 'b' })), ['web: files', 'app: files'])
+})
+
+test('a past problem leads to the backup that failed at that time', () => {
+  const failedAt = (ms: number) => [{ result: 'failed', startedAt: new Date(ms).toISOString() } as const]
+  const backups = [
+    data('db.1', { runs: failedAt(1000) }),
+    data('db.2', { runs: failedAt(9000) }),
+    data('wiki.1'),
+    data('(check)', { volumes: [] }),
+    data('(swarm)', { volumes: [], runs: failedAt(0) }),
+  ]
+  assert.deepEqual(
+    ['db', 'wiki', 'removed', undefined].map((name) => findFailedBackup(backups, name, 8000)?.name),
+    ['db.2', 'wiki.1', undefined, '(swarm)'],
+  )
 })
