@@ -96,6 +96,23 @@ suite('two servers and a bucket, through partitions', { skip }, () => {
     assert.deepEqual(visitors.listLost(await guide.readVisits(database)), [])
   })
 
+  for (const holder of [1, 2])
+    step(`if the servers race for the vote, host-${holder} keeps the address only if it wins`, async (t) => {
+      await guide.makeLeader(1)
+      await guide.makeHolder(holder)
+      const holders = await listHoldersDuring(async () => {
+        const heal = guide.lab.partition(1, 2)
+        await sleep(longOutageMs)
+        const winner = (await guide.isLeader(1)) ? 1 : 2
+        t.diagnostic(`the ${winner === 1 ? 'leader' : 'follower'} has won`)
+        await eventually('the address', () => guide.holders().join() === `${winner}`)
+        heal()
+        await guide.untilHealthy()
+      })
+      t.diagnostic(holders.join(', '))
+      assert.ok(!holders.includes('1 and 2'))
+    })
+
   step('the loser gives up the address and stops its database, before the winner takes over', async (t) => {
     const { lab } = guide
     const { host: loser } = await gatherRoles()
