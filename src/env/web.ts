@@ -1,9 +1,11 @@
-import { Resolver } from 'node:dns/promises'
+import type { LookupAddress } from 'node:dns'
+import dns, { Resolver } from 'node:dns/promises'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
-import { connect, type Socket } from 'node:net'
+import { connect, type LookupFunction, type Socket } from 'node:net'
 import { asError } from './as-error.js'
 import { ignoring } from './expected-errors.js'
+import { getOrInsert } from './maps.js'
 import { readAtMost } from './read-at-most.js'
 
 /** Requests to servers outside the swarm. */
@@ -22,6 +24,11 @@ export interface WebRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string
   readonly acceptsAnyCertificate?: boolean
+  /**
+   * Set it if the request has only seconds. It then uses the addresses that the name last had, because a dead DNS server
+   * takes five seconds, and gives up on each address sooner.
+   */
+  readonly isUrgent?: boolean
 }
 
 export interface WebResponse {
@@ -35,6 +42,7 @@ const maxBodyBytes = 256 * 1024
 const resolverLimits = { timeout: 2000, tries: 2 }
 /** By default, Node.js gives up on an address after 250 ms, which a distant server cannot meet. */
 const connectOptions = { autoSelectFamilyAttemptTimeout: 3000 }
+const urgentOptions = { autoSelectFamilyAttemptTimeout: 600, lookup: createRememberingLookup() }
 
 export const systemWeb: Web = {
   async resolveAddresses(name) {
@@ -44,7 +52,7 @@ export const systemWeb: Web = {
     return records.flatMap((addresses) => addresses ?? [])
   },
 
-  async request({ method, url, headers, body, acceptsAnyCertificate }, signal) {
+  async request({ method, url, headers, body, acceptsAnyCertificate, isUrgent }, signal) {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       send(
@@ -54,12 +62,14 @@ export const systemWeb: Web = {
           headers,
           signal,
           agent: false,
-          ...connectOptions,
+          ...(isUrgent ? urgentOptions : connectOptions),
           ...(acceptsAnyCertificate && { rejectUnauthorized: false }),
         },
         resolve,
       )
         .on('error', (error) => reject(unwrapError(error)))
+        // After a response such as 101, a request ends without an error, and ignores its signal.
+        .on('close', () => reject(new Error('the connection ended without a response')))
         .end(body)
     })
     const reply = await readAtMost(response, maxBodyBytes)
@@ -73,6 +83,32 @@ export const systemWeb: Web = {
       socket.on('error', (error) => reject(unwrapError(error)))
     })
   },
+}
+
+/** Returns a `lookup` that answers with a name's last addresses at once, and refreshes them in the background. */
+function createRememberingLookup(): LookupFunction {
+  const known = new Map<string, LookupAddress[]>()
+  const running = new Map<string, Promise<LookupAddress[]>>()
+
+  async function refresh(name: string): Promise<LookupAddress[]> {
+    try {
+      const addresses = await dns.lookup(name, { all: true })
+      known.set(name, addresses)
+      return addresses
+    } finally {
+      running.delete(name)
+    }
+  }
+
+  // Node.js asks for all addresses, because it tries them in turn.
+  return (name, _options, callback) => {
+    const fresh = getOrInsert(running, name, () => refresh(name))
+    const last = known.get(name)
+    void (last === undefined ? fresh : Promise.race([last, fresh])).then(
+      (addresses) => callback(null, addresses),
+      (error: unknown) => callback(asError(error), []),
+    )
+  }
 }
 
 /** Unwraps Node.js's `AbortError` and `AggregateError`, whose own messages do not say what has failed. */

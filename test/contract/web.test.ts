@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import dns, { type LookupAddress } from 'node:dns'
-import { test } from 'node:test'
+import { once } from 'node:events'
+import { createServer, type AddressInfo } from 'node:net'
+import { test, type TestContext } from 'node:test'
 import { systemWeb } from '../../src/env/web.js'
 
 const request = { method: 'GET', url: 'http://ca.test:1/', headers: {} }
@@ -24,4 +26,33 @@ test('an aborted request fails with the reason of its signal', async (t) => {
   const response = systemWeb.request(request, abort.signal)
   abort.abort(new Error('too late'))
   await assert.rejects(response, { message: 'too late' })
+})
+
+/** Starts a server that sends this head to each request. Returns its port. */
+async function serve(t: TestContext, head: string): Promise<number> {
+  const server = createServer((socket) => socket.once('data', () => socket.end(`HTTP/1.1 ${head}\r\n\r\n`)))
+  t.after(() => server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return (server.address() as AddressInfo).port
+}
+
+test('a request fails if the server switches protocols', async (t) => {
+  const port = await serve(t, '101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x')
+  const response = systemWeb.request(
+    { ...request, url: `http://127.0.0.1:${port}/` },
+    new AbortController().signal,
+  )
+  await assert.rejects(response, /ended without a response/)
+})
+
+test('an urgent request does not wait for DNS if the name is known', async (t) => {
+  const port = await serve(t, '204 No Content')
+  const urgent = { ...request, url: `http://bucket.test:${port}/`, isUrgent: true }
+  const lookup = t.mock.method(dns.promises, 'lookup', () =>
+    Promise.resolve([{ address: '127.0.0.1', family: 4 }]),
+  )
+  assert.equal((await systemWeb.request(urgent, new AbortController().signal)).status, 204)
+  lookup.mock.mockImplementation(() => new Promise<never>(() => undefined))
+  assert.equal((await systemWeb.request(urgent, new AbortController().signal)).status, 204)
+  assert.equal(lookup.mock.callCount(), 2)
 })

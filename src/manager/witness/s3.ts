@@ -75,6 +75,8 @@ export class S3Store implements ObjectStore {
   #send(...[method, name, headers = {}, body = '']: RequestArgs): Promise<WebResponse> {
     const region = this.#region
     const url = new URL(`${this.#directory.url}/${name}`)
+    // The signature would take a plus sign for a space.
+    url.pathname = url.pathname.replaceAll('+', '%2B')
     // Amazon's global endpoint serves only the buckets of us-east-1 at this kind of URL.
     if (url.host === 's3.amazonaws.com' && region !== undefined) url.host = `s3.${region}.amazonaws.com`
     const date = formatTime(this.#env.nowMs()).replaceAll(/[:-]|\.\d+/g, '')
@@ -93,7 +95,13 @@ export class S3Store implements ObjectStore {
     const signedHeaders = Object.entries(signed.headers ?? {}).map(
       ([key, value]) => [key, String(value)] as const,
     )
-    const request = { method, url: url.href, headers: Object.fromEntries(signedHeaders), body }
+    const request = {
+      method,
+      url: url.href,
+      headers: Object.fromEntries(signedHeaders),
+      body,
+      isUrgent: true,
+    }
     return withDeadline(this.#env, requestTimeoutMs, (signal) => this.#web.request(request, signal))
   }
 }

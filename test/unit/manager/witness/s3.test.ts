@@ -22,6 +22,7 @@ const regionOf = ({ headers }: WebRequest) => headers['Authorization']?.split('/
 
 test("each of restic's forms of an S3 target leads to the same object as there", async () => {
   const cases = [
+    ['s3:https://s3/b/c++', '', 'https://s3/b/c%2B%2B/witness/w', 'us-east-1'],
     ['s3:https://s3.example.org/b', '', 'https://s3.example.org/b/witness/w', 'us-east-1'],
     ['s3:http://10.0.0.1:9000/b/dir', 'region=fsn1', 'http://10.0.0.1:9000/b/dir/witness/w', 'fsn1'],
     ['s3:s3.eu-west-1.amazonaws.com/b', '', 'https://s3.eu-west-1.amazonaws.com/b/witness/w', 'eu-west-1'],
