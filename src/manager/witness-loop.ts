@@ -3,7 +3,7 @@ import type { Web } from '../env/web.js'
 import { getKeyGeneration } from '../model/backups/backups.js'
 import { wantsBucketWitness } from '../model/cluster/bucket-witness.js'
 import { getCluster, requireCluster } from '../model/cluster/cluster-of.js'
-import { errorText, SwarmError } from '../model/errors.js'
+import { errorText, SwarmError, wrongState } from '../model/errors.js'
 import type { BucketWitness, Cluster } from '../model/objects.js'
 import { createWitnessObject, probeStore } from '../raft/bucket/index.js'
 import { NoLeaderError, NotLeaderError } from '../raft/index.js'
@@ -18,16 +18,19 @@ const retryBackoff = { firstMs: 250, maxMs: 30_000 }
  * Control loop that gives the bucket a vote while the label `skep.witness` is set and exactly two managers vote. One
  * manager would only come to depend on the bucket, and three gain nothing from it.
  *
- * The record in the cluster object is written first and deleted last. So each manager that sees the witness in Raft can
+ * The record in the cluster object is written before Raft changes, and retired afterwards. So each manager that sees the witness in Raft can
  * find its object, and a new leader can finish the work.
  */
 export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue(retryBackoff)
+    /** Its keys are the IDs of retired witnesses. */
+    const deletions = newQueue(retryBackoff)
     const locator = new WitnessLocator(env, web)
-    const locate = (witness: BucketWitness) =>
+    const locate = (witness: Omit<BucketWitness, 'checks'>) =>
       locator.locate(requireCluster(store.view).backupTarget, witness)
-    const record = (bucketWitness: BucketWitness | undefined) =>
+
+    const record = (bucketWitness: BucketWitness) =>
       store.update((tx) => void tx.update('clusters', requireCluster(tx).id, { bucketWitness }))
 
     function isWanted(cluster: Cluster): boolean {
@@ -54,19 +57,32 @@ export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: 
       env.log.info({ witness: witness.id }, 'the bucket has a vote now')
     }
 
-    async function retire(witness: BucketWitness): Promise<void> {
+    async function retire({ id, generation }: BucketWitness): Promise<void> {
       await members.removeBucketWitness()
-      // Without the object, a manager that has missed a recovery cannot lead the old swarm with the bucket's vote.
+      await store.update((tx) => {
+        const { id: clusterId, retiredWitnesses = [] } = requireCluster(tx)
+        tx.update('clusters', clusterId, {
+          bucketWitness: undefined,
+          retiredWitnesses: [...retiredWitnesses, { id, generation }],
+        })
+      })
+      env.log.info({ witness: id }, 'the bucket no longer has a vote')
+    }
+
+    /** Without its object, a manager that has missed a recovery cannot lead the old swarm with the bucket's vote. */
+    async function deleteObject(witnessId: string): Promise<void> {
+      const witness = requireCluster(store.view).retiredWitnesses?.find(({ id }) => id === witnessId)
+      if (witness === undefined) return
       try {
-        await locate(witness).store.remove(witness.id)
+        await locate(witness).store.remove(witnessId)
       } catch (error) {
-        env.log.warn(
-          { err: error, witness: witness.id },
-          "could not delete the object with the bucket's votes",
-        )
+        throw wrongState(`cannot delete the object of the witness ${witnessId}: ${errorText(error)}`, error)
       }
-      await record(undefined)
-      env.log.info({ witness: witness.id }, 'the bucket no longer has a vote')
+      await store.update((tx) => {
+        const { id: clusterId, retiredWitnesses = [] } = requireCluster(tx)
+        const others = retiredWitnesses.filter(({ id }) => id !== witnessId)
+        tx.update('clusters', clusterId, { retiredWitnesses: others.length === 0 ? undefined : others })
+      })
     }
 
     /** Takes the next step. Each change of the record queues another call. */
@@ -82,6 +98,7 @@ export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: 
       }
     }
 
+    queue.add(wholeCluster)
     members.onChanged(() => queue.add(wholeCluster))
     return {
       name: 'bucket witness',
@@ -90,10 +107,13 @@ export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: 
           queue.add(wholeCluster)
       },
       async tick() {
-        queue.take()
+        const isDue = queue.take().length > 0
         const cluster = getCluster(store.view)
         // A restored swarm may be a drill. The object then belongs to the original swarm, which still runs.
         if (cluster === undefined || cluster.awaitsTakeOver === true) return
+        deletions.runEach(deleteObject)
+        if (!isDue) return
+        deletions.addAll(cluster.retiredWitnesses ?? [])
         try {
           await reconcile(cluster)
         } catch (error) {

@@ -19,7 +19,7 @@ const shared = [
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|revisions|stop-task)\./,
-  /^src\/manager\/policy\/(current-task|deployments|good-release|equal|same-spec|publish-options)\./,
+  /^src\/manager\/policy\/(bucket-witness|current-task|deployments|good-release|equal|same-spec|publish-options)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
   /^src\/manager\/data\/(anonymous|copies|leases|mounts|moves)\./,

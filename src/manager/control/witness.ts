@@ -4,7 +4,7 @@ import { getKeyGeneration } from '../../model/backups/backups.js'
 import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { errorText, wrongState } from '../../model/errors.js'
-import { getHostname } from '../../model/objects.js'
+import { getHostname, type BackupTarget } from '../../model/objects.js'
 import type { SwarmSpec } from '../../model/spec/index.js'
 import { probeStore } from '../../raft/bucket/index.js'
 import type { Tx } from '../../store/store.js'
@@ -46,6 +46,27 @@ async function tryBucket({ env, store: { view }, web }: ControlContext): Promise
   if (web === undefined) throw new Error('this manager cannot make requests to a bucket')
   const witness = { id: '', generation: getKeyGeneration(backupTarget) }
   await probeStore(env, new WitnessLocator(env, web).locate(backupTarget, witness).store)
+}
+
+/**
+ * Checks that the bucket's vote works with new credentials for the same target. A lone manager that stored unusable ones
+ * would lose its quorum, and could not take them back.
+ * @throws {SwarmError} FailedPrecondition.
+ */
+export async function checkWitnessCredentials(
+  { env, store, web }: ControlContext,
+  { url, credentials }: BackupTarget,
+): Promise<void> {
+  const { backupTarget: current, bucketWitness, awaitsTakeOver } = requireCluster(store.view)
+  if (bucketWitness === undefined || awaitsTakeOver === true || web === undefined) return
+  if (current?.url !== url || current.credentials === credentials) return
+  try {
+    await new WitnessLocator(env, web)
+      .locate({ ...current, credentials }, bucketWitness)
+      .store.read(bucketWitness.id)
+  } catch (error) {
+    throw wrongState(`the bucket's vote does not work with these credentials: ${errorText(error)}`, error)
+  }
 }
 
 /** Implements `Control.noteWitnessCheck`. */

@@ -44,7 +44,7 @@ function parseDirectory(resticUrl: string, target: BackupTarget): S3Directory {
   const secretAccessKey = read('AWS_SECRET_ACCESS_KEY')
   if (accessKeyId === undefined || secretAccessKey === undefined)
     throw new Error(
-      "the backup target has no access key, and the vote cannot use the role of a cloud instance. Run 'skep backup target' with --credentials",
+      "the credentials have no AWS_ACCESS_KEY_ID, and the vote cannot use the role of a cloud instance. Run 'skep backup target' with --credentials",
     )
   const sessionToken = read('AWS_SESSION_TOKEN')
   const address = resticUrl.replace(/^s3:(\/\/)?/, '')

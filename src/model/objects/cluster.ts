@@ -52,6 +52,8 @@ export interface Cluster extends Meta {
   readonly awaitsTakeOver?: true
   /** Present while the backup target has a vote in Raft, or is gaining or losing it. Since cluster version 2. */
   readonly bucketWitness?: BucketWitness
+  /** The former witnesses whose objects the leader has not deleted yet. Never empty. Since cluster version 2. */
+  readonly retiredWitnesses?: readonly Omit<BucketWitness, 'checks'>[]
   /** The problems that a user has accepted. Never empty. */
   readonly acknowledgements?: readonly Acknowledgement[]
   /** The errors of the leader's control loops. Never empty. */

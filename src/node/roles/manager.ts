@@ -233,7 +233,8 @@ export class ManagerRole {
     if (members === undefined) return undefined
     const statuses = members.list().map(({ nodeId }) => members.getManagerStatus(nodeId))
     const unreachable = statuses.filter((status) => status?.reachability === 'unreachable').length
-    return { reachable: statuses.length - unreachable, unreachable }
+    const votes = statuses.length + (members.bucketWitnessId === undefined ? 0 : 1)
+    return { reachable: votes - unreachable, unreachable }
   }
 
   /** Starts or stops the manager to match the role in the certificate. Safe to repeat after a failure. */

@@ -1,3 +1,4 @@
+import { checkWitnessCredentials } from '../../../manager/control/witness.js'
 import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
 import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
@@ -31,10 +32,13 @@ export const backupsOnManager: ManagerPart = {
     }),
   ],
   admitService: (_tx, { spec }) => checkBackupLabels(spec),
-  writes: ({ env, store }) => ({
-    setBackupTarget: (args) => store.update((tx) => writeBackupTarget(tx, args)),
-    startBackup: (args) => store.update((tx) => startBackup(tx, args)),
-    restoreVolume: (args) => store.update((tx) => createRestore(env, tx, args)),
+  writes: (context) => ({
+    async setBackupTarget(args) {
+      if (args.target !== undefined) await checkWitnessCredentials(context, args.target)
+      await context.store.update((tx) => writeBackupTarget(tx, args))
+    },
+    startBackup: (args) => context.store.update((tx) => startBackup(tx, args)),
+    restoreVolume: (args) => context.store.update((tx) => createRestore(context.env, tx, args)),
   }),
   findInSwarm: (facts) => {
     const { problems, warnings } = findFailoverProblems(facts)
