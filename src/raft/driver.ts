@@ -126,6 +126,12 @@ export class RaftDriver {
     return this.#core.membership
   }
 
+  /** The position of the last entry that this member knows to be committed. */
+  get committed(): { readonly index: number; readonly term: number } {
+    const { log } = this.#core
+    return { index: log.committed, term: log.term(log.committed) ?? 0 }
+  }
+
   /** Last index that the state machine has applied. */
   get appliedIndex(): number {
     return this.#appliedIndex

@@ -208,6 +208,7 @@ async function openParts(
   })
   const bucketTransport = new BucketTransport(env, transport, {
     ...connectBucketWitness(env, directory, store, { nodeId: identity.nodeId, noteCheck: noteWitnessCheck }),
+    readCommitted: () => ({ id, index: 0, term: 0, ...log.raft?.committed }),
     receive: (replies) => log.raft?.receive(replies),
   })
   store.watch((commit) => events.onCommit(commit))

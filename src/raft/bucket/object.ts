@@ -31,6 +31,8 @@ export interface WitnessLocation {
   readonly key: string
 }
 
+type Signer = Pick<WitnessLocation, 'id' | 'key'>
+
 /** The content of the object. */
 export interface WitnessContent {
   /** Rises with each write. So no two versions have the same ETag, and a member can recognize an earlier version. */
@@ -56,12 +58,12 @@ export async function createWitnessObject(location: WitnessLocation): Promise<vo
 }
 
 /** Returns two lines: the content as JSON, and its signature. */
-export function encodeContent(location: WitnessLocation, { counter, state }: WitnessContent): string {
+export function encodeContent(location: Signer, { counter, state }: WitnessContent): string {
   return appendSignature(location, JSON.stringify({ counter, ...state }))
 }
 
 /** @returns undefined unless a member has written this text for this witness. */
-export function decodeContent(location: WitnessLocation, text: string): WitnessContent | undefined {
+export function decodeContent(location: Signer, text: string): WitnessContent | undefined {
   const [json = ''] = text.split('\n', 1)
   const expected = Buffer.from(appendSignature(location, json))
   const actual = Buffer.from(text)
@@ -89,7 +91,7 @@ export function hasRegressed(seen: WitnessContent, current: WitnessContent): boo
 }
 
 /** The signature covers the ID, so that the object of another witness cannot take this one's place. */
-function appendSignature({ id, key }: WitnessLocation, json: string): string {
+function appendSignature({ id, key }: Signer, json: string): string {
   const signature = createHmac('sha256', key).update(`${id}\n${json}`).digest('hex')
   return `${json}\n${signature}\n`
 }

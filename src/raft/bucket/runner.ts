@@ -34,6 +34,8 @@ export interface WitnessRunnerOptions {
   readonly locate: (id: MemberId) => WitnessLocation
   /** Holds the newest version of the object that this member has seen. It serves only to recognize an earlier one. */
   readonly lastSeen: WholeFile
+  /** Returns this member's ID, and the position of its last committed entry. */
+  readonly readCommitted: () => { readonly id: MemberId; readonly index: number; readonly term: number }
   /** Delivers the witness's replies to this member's Raft driver. */
   readonly receive: (replies: readonly Message[]) => void
   /** Reports whether this member can use the witness. If it rejects, the next check comes soon. */
@@ -179,9 +181,31 @@ export class WitnessRunner {
     if (this.#isStopped) return
     const location = this.#options.locate(this.id)
     const { counter, state, etag } = await this.#read(location)
+    if (this.#isStopped) return
+    const own = this.#options.readCommitted()
+    // A copy of a server's disk, started elsewhere, can take the vote. Its term then causes an election here, after which
+    // the witness accepts this cluster again.
+    if (state.term > own.term)
+      this.#options.receive([
+        { from: this.id, to: own.id, term: state.term, type: 'heartbeatReply', readSequence: 0 },
+      ])
     if (this.#env.monotonicMs() < this.#nextTestWriteMs) return
+    // The test write also records how far the log goes, so that an old copy of a server gets no vote.
+    const position = {
+      type: 'append',
+      prevIndex: own.index,
+      prevTerm: own.term,
+      entries: [],
+      commit: 0,
+    } as const
+    const step = stepPassive(state, {
+      from: own.id,
+      to: this.id,
+      term: Math.max(state.term, own.term),
+      ...position,
+    })
     // Whether this write succeeds or another member's came first, `etag` is outdated afterwards.
-    const content = { counter: counter + 1, state }
+    const content = { counter: counter + 1, state: step.state }
     await this.#write(location, content, etag)
     if (await this.#write(location, content, etag)) {
       this.#unsafe = new UnsafeStoreError(ignoresIfMatchText)

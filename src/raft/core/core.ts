@@ -15,6 +15,7 @@ import {
   type MembershipChange,
 } from './membership.js'
 import type { CoreOptions } from './options.js'
+import { passiveTimeouts } from './passive-progress.js'
 import { Outbox } from './outbox.js'
 import { raftRules, type Rules } from './rules.js'
 import { Timers } from './timers.js'
@@ -37,6 +38,8 @@ const empty = new Uint8Array(0)
 
 /** How long a candidate waits for the other servers, before it asks a passive witness. */
 const passiveDelayTicks = 3
+/** How often it asks again, in case the bucket has failed a request. */
+const passiveRetryTicks = 13
 
 /**
  * The Raft protocol of one member, as a pure state machine without clock, disk or network. Its inputs are messages,
@@ -128,7 +131,9 @@ export class RaftCore {
     timers.tick()
     const leader = this.#leader
     if (leader === undefined) {
-      if (this.#role !== 'follower' && timers.electionElapsed === passiveDelayTicks) this.#askPassiveWitness()
+      const isWaiting =
+        this.#role !== 'follower' && timers.electionElapsed % passiveRetryTicks === passiveDelayTicks
+      if (isWaiting) this.#askPassiveWitness()
       if (!timers.isElectionDue) return
       if (this.#mayCampaign()) this.#campaign(true)
       // This member may not start an election, but it must still stop treating the silent leader as its leader.
@@ -136,6 +141,8 @@ export class RaftCore {
       return
     }
     leader.tick()
+    // A passive witness grants no lease. With an entry that the silent follower lacks, it keeps that one from winning.
+    if (leader.isLevelWithLostFollower()) this.#append('noop', empty)
     if (!timers.isLeaseFresh) {
       timers.renewLease()
       leader.abortTransfer()
@@ -351,7 +358,9 @@ export class RaftCore {
     this.#votedFor = this.id
     this.#timers.noteTerm()
     this.#requestVotes(force)
-    if (hasWitnessPreVote) this.#askPassiveWitness()
+    if (!hasWitnessPreVote) return
+    this.#askPassiveWitness()
+    this.#timers.prolongElection(passiveTimeouts)
   }
 
   #requestVotes(force: boolean): void {

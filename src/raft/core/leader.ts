@@ -2,6 +2,7 @@ import type { RaftLog } from './log.js'
 import {
   checkChange,
   findMember,
+  findPassiveWitness,
   findWitness,
   mayLead,
   computeQuorum,
@@ -150,9 +151,18 @@ export class Leader {
   tick(): void {
     for (const progress of this.#progress.values()) {
       progress.tick(this.#ctx.log.lastIndex)
-      // A passive witness is not silent as long as it gets no messages.
-      if (progress instanceof PassiveProgress && !this.#needsWitness()) progress.heard()
+      if (progress instanceof PassiveProgress && !this.#needsWitness()) progress.rest()
     }
+  }
+
+  /** Whether the leader needs a passive witness, because of a follower that has all of its log. */
+  isLevelWithLostFollower(): boolean {
+    const { members, log } = this.#ctx
+    if (findPassiveWitness(members.current) === undefined || !this.#needsWitness()) return false
+    return members.current.members.filter(mayLead).some(({ id }) => {
+      const progress = this.#progress.get(id)
+      return progress?.match === log.lastIndex && !progress.keepsUp(log.lastIndex)
+    })
   }
 
   /** Sends all pending appends, and a heartbeat if new reads need confirmation. */

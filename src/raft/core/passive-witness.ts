@@ -37,7 +37,9 @@ export function stepPassive(before: PassiveState, message: Message): PassiveStep
   const state = message.term > before.term ? { ...before, term: message.term, votedFor: undefined } : before
   if (message.type === 'vote') {
     const granted = grants(state, message)
-    return respond(granted ? { ...state, votedFor: message.from } : state, { type: 'voteReply', granted })
+    // A refusal promises nothing. Storing its term would only depose a leader that the candidate cannot replace.
+    const next = granted && state.votedFor === undefined ? { ...state, votedFor: message.from } : before
+    return respond(next, { type: 'voteReply', granted }, message.term)
   }
   if (message.type === 'heartbeat')
     return respond(state, { type: 'heartbeatReply', readSequence: message.readSequence })

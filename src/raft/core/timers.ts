@@ -17,6 +17,7 @@ export class Timers {
   #electionElapsed = 0
   #heartbeatElapsed = 0
   #baseTimeout = 0
+  #extraTicks = 0
   #recentTerms = 0
   #calmElapsed = 0
 
@@ -51,14 +52,20 @@ export class Timers {
   }
 
   get #electionTimeout(): number {
-    return this.#baseTimeout * this.#backoff
+    return this.#baseTimeout * this.#backoff + this.#extraTicks
   }
 
   /** Restarts all timers with a new random election timeout. Called when the role or the term changes. */
   reset(): void {
     this.#electionElapsed = 0
     this.#heartbeatElapsed = 0
+    this.#extraTicks = 0
     this.#baseTimeout = this.#electionTicks + this.#randomInt(this.#electionTicks)
+  }
+
+  /** Gives the current election this many timeouts more. */
+  prolongElection(timeouts: number): void {
+    this.#extraTicks = timeouts * this.#electionTicks
   }
 
   /** Restarts the election timer: after a leader's message, after granting a vote, or at a leader's quorum check. */

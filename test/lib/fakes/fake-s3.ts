@@ -16,6 +16,7 @@ export class FakeS3 {
   readonly requests: WebRequest[] = []
   accessKeyIds = ['id']
   ignoresConditions = false
+  refusesWrites = false
   /** If set, requests get no response. */
   isAway = false
   /** Takes the time of one direction of a request. */
@@ -50,6 +51,7 @@ export class FakeS3 {
     }
     if (method === 'GET')
       return stored === undefined ? s3Error(404, 'NoSuchKey') : respond(200, stored, { etag: toEtag(stored) })
+    if (this.refusesWrites) return s3Error(507, 'StorageFull')
     const holds =
       stored === undefined ? headers['If-None-Match'] === '*' : headers['If-Match'] === toEtag(stored)
     if (!holds && !this.ignoresConditions)

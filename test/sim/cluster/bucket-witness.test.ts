@@ -1,11 +1,13 @@
 // Whole nodes with `skep.witness=bucket`. `sim/raft/bucket-simulation.test.ts` checks the protocol itself.
 import assert from 'node:assert/strict'
+import { basename } from 'node:path'
 import { test } from 'node:test'
 import { formatUnlockKey } from '../../../src/ca/index.js'
-import { withNewKey } from '../../../src/model/backups/backups.js'
+import { getWitnessAccess, withNewKey } from '../../../src/model/backups/backups.js'
 import { requireCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { BackupTarget } from '../../../src/model/objects.js'
+import { decodeContent, encodeContent } from '../../../src/raft/bucket/object.js'
 import { countManagers } from '../../../src/routes/manager-count.js'
 import { FakeS3, fakeS3Credentials } from '../../lib/fakes/fake-s3.js'
 import { seeds } from '../seeds.js'
@@ -166,7 +168,7 @@ history('the label is refused unless the target is a bucket that honours If-Matc
   swarm.s3.isAway = true
   await refuses(/took longer/)
   await swarm.setTarget({ ...target, credentials: '' })
-  await refuses(/has no access key/)
+  await refuses(/have no AWS_ACCESS_KEY_ID/)
   await swarm.setTarget({ ...target, url: '/backups', credentials: '' })
   await refuses(/not an S3 bucket/)
   await swarm.setTarget(undefined)
@@ -211,10 +213,14 @@ withVote(
   async (swarm) => {
     const { requests } = swarm.s3
     const before = requests.length
+    await swarm.write()
+    const { version } = swarm.manager.view.configs.list()[0] ?? assert.fail()
     await pause(swarm.cluster.world, 62 * minuteMs)
     const made = requests.slice(before)
     assert.ok(made.length * 24 < 1700, `${made.length} requests`)
     assert.equal(made.filter(({ method }) => method === 'PUT').length, 4)
+    // So a copy of a server from before that hour gets no vote.
+    assert.ok(Number(/"lastIndex":(\d+)/.exec(swarm.object[1])?.[1]) >= version)
   },
   seeds(1, 1),
 )
@@ -256,6 +262,41 @@ withVote(
   seeds(1, 1),
 )
 
+withVote(
+  'an idle leader stays the leader if its follower reaches only the bucket',
+  async (swarm) => {
+    const { cluster, leader, follower } = swarm
+    await pause(cluster.world, minuteMs)
+    faults['isolation']?.(cluster, follower)
+    assert.ok(
+      !(await cluster.until(
+        minuteMs,
+        () => cluster.leader !== leader || follower.manager?.isLeading === true,
+      )),
+    )
+  },
+  seeds(4, 20),
+)
+
+withVote('a survivor whose bucket refuses writes does not claim to lead', async (swarm) => {
+  swarm.s3.refusesWrites = true
+  swarm.follower.losePower()
+  await swarm.assertNoLeader()
+  swarm.s3.refusesWrites = false
+  await swarm.until('a leader', () => true)
+  await swarm.write()
+})
+
+withVote('the swarm wins the vote back from a copy of a server that has taken it', async (swarm) => {
+  const [path, text] = swarm.object
+  const location = { id: basename(path), key: getWitnessAccess(target, 0).key }
+  const { counter } = decodeContent(location, text) ?? assert.fail()
+  const state = { term: 9, votedFor: 'copy', lastTerm: 9, lastIndex: 1000 }
+  swarm.s3.objects.set(path, encodeContent(location, { counter: counter + 5, state }))
+  await pause(swarm.cluster.world, 3 * minuteMs)
+  await swarm.surviveLossOf(swarm.follower)
+})
+
 const damages: Readonly<Record<string, [RegExp, (earlier: string, current: string) => string | undefined]>> =
   {
     deleted: [/is missing/, () => undefined],
@@ -288,7 +329,7 @@ for (const [name, [text, damage]] of Object.entries(damages)) {
     await swarm.untilVote(undefined, 0)
     await swarm.label(true)
     await swarm.untilVote('ready', 1)
-    assert.notEqual(swarm.object[0], path)
+    assert.ok(!s3.objects.has(path))
     await swarm.surviveLossOf(swarm.leader)
   })
 }
@@ -349,7 +390,7 @@ history('the bucket votes exactly while the swarm has two managers', async (swar
 
   await swarm.operator.join(build, 'manager')
   await swarm.untilVote('unused', 1)
-  assert.equal(swarm.s3.objects.size, 0)
+  await swarm.until('the deletion', () => swarm.s3.objects.size === 0)
   assert.equal(swarm.manager.members.bucketWitnessId, undefined)
 
   await swarm.setRole(swarm.cluster.machines[2] ?? assert.fail(), 'worker')
@@ -403,8 +444,10 @@ withVote('the target cannot move, but can get new credentials and a new key', as
   ])
     await assert.rejects(swarm.setTarget(moved), /also the swarm's witness/)
 
-  swarm.s3.accessKeyIds = ['id', 'new']
   const renewed = { ...target, credentials: fakeS3Credentials.replace('=id', '=new') }
+  for (const unusable of [renewed, { ...target, credentials: '' }])
+    await assert.rejects(swarm.setTarget(unusable), /does not work with these credentials/)
+  swarm.s3.accessKeyIds = ['id', 'new']
   await swarm.setTarget(renewed)
   await swarm.write()
   swarm.s3.accessKeyIds = ['new']
@@ -419,7 +462,7 @@ withVote('the target cannot move, but can get new credentials and a new key', as
   await pause(swarm.cluster.world, minuteMs)
   await swarm.write()
   await swarm.cluster.start(follower)
-  await swarm.until('a new witness', () => !swarm.s3.objects.has(path) && swarm.s3.objects.size > 0)
+  await swarm.until('a new witness', () => !swarm.s3.objects.has(path))
   await swarm.untilVote('ready', 1)
   assert.match(swarm.object[0], /^\/backups\/key-\w+\/witness\//)
   await swarm.surviveLossOf(swarm.leader)
@@ -435,9 +478,11 @@ withVote('after a recovery, the other manager cannot lead the old swarm with the
   swarm.blocked.add(leader)
   follower.losePower()
   await swarm.assertNoLeader()
-  swarm.blocked.clear()
   await leader.node?.recover({ force: true, listenAddr: '', advertiseAddr: '' })
   await swarm.untilVote('unused', 0)
+  await pause(cluster.world, 5 * minuteMs)
+  swarm.blocked.clear()
+  await pause(cluster.world, minuteMs)
   leader.losePower()
   await cluster.start(follower)
   await swarm.assertNoLeader()

@@ -33,7 +33,7 @@ test('caught: a bucket that ignores If-Match', async (t) => {
   const isUnsafe =
     /two leaders|differs from others|without committed entry|lacks entries|two different entries|stale read/
   for (let seed = 1; seed <= 200; seed++) {
-    const options = { seed, bucket: { flaw: 'ignores If-Match' }, faultsMs } as const
+    const options = { seed, bucket: { ignoresIfMatch: true }, faultsMs } as const
     const failure = await simulate(options).catch((error: unknown) => error)
     const [line = ''] = failure instanceof Error ? failure.message.split('\n') : []
     if (isUnsafe.test(line)) return t.diagnostic(line)
@@ -41,13 +41,24 @@ test('caught: a bucket that ignores If-Match', async (t) => {
   assert.fail('no seed noticed')
 })
 
-/** Parts two idle servers, so that the follower gets the bucket's vote and writes. Then clients read on both. */
-async function readAfterTakeOver(flaw?: 'caches reads'): Promise<void> {
-  const sim = new Simulation({ seed: firstSeed, bucket: { delayMs: 20, flaw }, quiet: true })
+/** Parts two servers. The follower gets the bucket's vote while the leader cannot reach it. Then clients use both. */
+async function readAfterTakeOver(hasCache: boolean): Promise<void> {
+  const sim = new Simulation({ seed: firstSeed, bucket: { delayMs: 20 }, quiet: true })
   await sim.start()
-  await sim.runUntil(10_000)
+  await sim.runUntil(4000)
   const servers = [...sim.members.values()]
   const follower = servers.find(({ leads }) => !leads) ?? assert.fail()
+  const leader = servers.find(({ leads }) => leads) ?? assert.fail()
+  // After this, the witness knows the leader's term, so a heartbeat needs no write.
+  follower.powerOff()
+  await sim.runUntil(7000)
+  await follower.start()
+  await sim.runUntil(10_000)
+  sim.network.isolate(follower.id)
+  sim.network.block(leader.id, 'bucket')
+  if (hasCache) sim.bucket?.freezeReadsOf(leader.id)
+  await sim.runUntil(13_000)
+  sim.network.heal()
   sim.network.isolate(follower.id)
   for (let step = 0; step < 100; step++) {
     sim.clients.write(follower)
@@ -58,8 +69,8 @@ async function readAfterTakeOver(flaw?: 'caches reads'): Promise<void> {
 }
 
 test('a deposed leader serves no read, unless its heartbeats are answered from a cache', async () => {
-  await readAfterTakeOver()
-  await assert.rejects(readAfterTakeOver('caches reads'), /stale read/)
+  await readAfterTakeOver(false)
+  await assert.rejects(readAfterTakeOver(true), /stale read/)
 })
 
 test('the same seed gives the same trace with a bucket', async () => {
@@ -95,13 +106,16 @@ test('a leader keeps its term when its follower dies, even if each request to th
   }
 })
 
-test('the survivor is elected even if each request to the bucket takes two seconds', async () => {
+test('the survivor is elected within two terms, even if each request to the bucket takes two seconds', async () => {
   for (const seed of seeds(3)) {
     const scene = await Scene.start({ seed, bucket: { delayMs: 900 } })
     await scene.acknowledgedWithin(20_000)
-    scene.leader.powerOff()
+    const { leader, follower } = scene
+    const term = leader.driver?.leadership.term ?? assert.fail()
+    leader.powerOff()
     await scene.acknowledgedWithin(1000)
-    assert.ok((await scene.acknowledgedWithin(60_000)) > 0, `seed ${seed}`)
+    assert.ok((await scene.acknowledgedWithin(30_000)) > 0, `seed ${seed}`)
+    assert.ok((follower.driver?.leadership.term ?? Infinity) <= term + 2, `seed ${seed}`)
   }
 })
 
@@ -144,7 +158,7 @@ test('two servers keep their leader while the bucket is away, and one alone step
   assert.ok((await scene.acknowledgedWithin(30_000)) > 1000)
   assert.equal(sim.oracle.counts.leaders, leaders)
   follower.powerOff()
-  await scene.acknowledgedWithin(10_000)
+  await scene.acknowledgedWithin(15_000)
   assert.ok(!leader.leads)
 })
 

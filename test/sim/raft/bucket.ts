@@ -16,6 +16,8 @@ const timeoutMs = 3000
 export class SimulatedBucket {
   readonly #sim: SimulationContext
   readonly #objects = new Map<string, string>()
+  /** The objects as a stale cache shows them to one member. */
+  readonly #caches = new Map<MemberId, ReadonlyMap<string, string>>()
   /** The usual time for one direction of a request. */
   readonly #delayMs: number
   requests = 0
@@ -33,12 +35,8 @@ export class SimulatedBucket {
 
   /** Returns the bucket as one process reaches it. */
   locate(id: MemberId, from: MemberId, alive: () => boolean): WitnessLocation {
-    const { flaw } = this.#sim.options.bucket ?? {}
     const store: ObjectStore = {
-      read: (name) => {
-        const isCached = flaw === 'caches reads'
-        return this.#request(from, alive, false, () => this.#read(name, isCached ? from : undefined))
-      },
+      read: (name) => this.#request(from, alive, false, () => this.#read(from, name)),
       write: (name, text, etag) =>
         this.#request(from, alive, true, () => this.#write(from, name, text, etag)),
       remove: () => Promise.reject(new Error('members delete nothing')),
@@ -46,12 +44,13 @@ export class SimulatedBucket {
     return { id, key: 'key', store }
   }
 
-  /** The version of each object that a member has last written, by `member/name`. */
-  readonly #lastWritten = new Map<string, string>()
+  /** Answers all further reads of a member from a copy of the present objects. */
+  freezeReadsOf(member: MemberId): void {
+    this.#caches.set(member, new Map(this.#objects))
+  }
 
-  /** @param cacheOf the member whose last write to return instead of the current version. */
-  #read(name: string, cacheOf: MemberId | undefined): ObjectVersion | undefined {
-    const text = this.#lastWritten.get(`${cacheOf}/${name}`) ?? this.#objects.get(name)
+  #read(from: MemberId, name: string): ObjectVersion | undefined {
+    const text = (this.#caches.get(from) ?? this.#objects).get(name)
     // As in S3, the ETag depends only on the content.
     return text === undefined ? undefined : { text, etag: text }
   }
@@ -60,13 +59,12 @@ export class SimulatedBucket {
     const { oracle, options } = this.#sim
     const current = this.#objects.get(name)
     // The flawed bucket still refuses the members' test, which repeats a write. Otherwise they would not use it.
-    const isIgnored = options.bucket?.flaw === 'ignores If-Match' && text !== current
+    const isIgnored = options.bucket?.ignoresIfMatch === true && text !== current
     const isWritten = etag === current || isIgnored
     this.#sim.trace('bucket write', from, String(isWritten), text.split('\n')[0] ?? '')
     oracle.bucketCounts[isWritten ? 'writes' : 'conflicts']++
     if (!isWritten) return false
     this.#objects.set(name, text)
-    this.#lastWritten.set(`${from}/${name}`, text)
     return true
   }
 

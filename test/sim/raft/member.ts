@@ -243,6 +243,7 @@ export class SimulatedMember {
         read: () => Promise.resolve(this.#lastSeen),
         replace: (text) => Promise.resolve(void (this.#lastSeen = text)),
       },
+      readCommitted: () => ({ id: this.id, index: 0, term: 0, ...this.#driver?.committed }),
       receive: (replies) => {
         for (const { from, type, term } of replies) sim.trace('deliver', from, this.id, type, term)
         this.#driver?.receive(replies)
@@ -250,7 +251,7 @@ export class SimulatedMember {
       // Late and repeated writes must cause no false alarm.
       onChecked: (_id, error) => {
         const isAlarm = error instanceof LostWitnessError || error instanceof UnsafeStoreError
-        if (isAlarm && sim.options.bucket?.flaw === undefined) sim.fail(error)
+        if (isAlarm && sim.options.bucket?.ignoresIfMatch !== true) sim.fail(error)
         return Promise.resolve()
       },
     })

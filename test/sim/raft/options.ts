@@ -14,7 +14,7 @@ export interface SimulationOptions {
   readonly bucket?: {
     /** The time for one direction of a request. By default, the seed decides. */
     readonly delayMs?: number
-    readonly flaw?: 'ignores If-Match' | 'caches reads' | undefined
+    readonly ignoresIfMatch?: boolean
   }
   /** Injects no random faults, so that the test controls what happens. */
   readonly quiet?: boolean

@@ -21,7 +21,9 @@ describe('a passive witness', () => {
     const first = step(state, 'b', 4, ask('vote', 3, 10))
     assert.ok(isGranted(first))
     assert.ok(!isGranted(step(first.state, 'a', 4, ask('vote', 3, 99))))
-    assert.ok(isGranted(step(first.state, 'b', 4, ask('vote', 3, 10))))
+    const again = step(first.state, 'b', 4, ask('vote', 3, 10))
+    assert.ok(isGranted(again))
+    assert.equal(again.state, first.state)
   })
 
   test('refuses a candidate that lacks an entry which it has acknowledged', () => {
@@ -35,6 +37,10 @@ describe('a passive witness', () => {
     assert.equal(step(state, 'b', 4, ask('preVote', 3, 10)).state, state)
     assert.equal(step(state, 'a', 3, { type: 'heartbeat', commit: 0, readSequence: 1 }).state, state)
     assert.equal(step(state, 'a', 3, position(3, 7)).state, state)
+  })
+
+  test('does not let a refused candidate depose the leader', () => {
+    assert.equal(step(state, 'b', 4, ask('vote', 3, 9)).state, state)
   })
 
   test("takes a new leader's position, even if its log is shorter", () => {
