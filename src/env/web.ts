@@ -25,8 +25,8 @@ export interface WebRequest {
   readonly body?: string
   readonly acceptsAnyCertificate?: boolean
   /**
-   * Set it if the request has only seconds. It then uses the addresses that the name last had, because a dead DNS server
-   * takes five seconds, and gives up on each address sooner.
+   * Set it if the request has only seconds. It then uses the addresses that the name last had, because a dead DNS
+   * server takes five seconds. It also gives up on each address sooner.
    */
   readonly isUrgent?: boolean
 }
@@ -104,7 +104,9 @@ function createRememberingLookup(): LookupFunction {
   return (name, _options, callback) => {
     const fresh = getOrInsert(running, name, () => refresh(name))
     const last = known.get(name)
-    void (last === undefined ? fresh : Promise.race([last, fresh])).then(
+    // If this lookup fails, the last addresses remain in use.
+    if (last !== undefined) fresh.catch(() => undefined)
+    void (last === undefined ? fresh : Promise.resolve(last)).then(
       (addresses) => callback(null, addresses),
       (error: unknown) => callback(asError(error), []),
     )

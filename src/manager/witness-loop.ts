@@ -18,8 +18,8 @@ const retryBackoff = { firstMs: 250, maxMs: 30_000 }
  * Control loop that gives the bucket a vote while the label `skep.witness` is set and exactly two managers vote. One
  * manager would only come to depend on the bucket, and three gain nothing from it.
  *
- * The record in the cluster object is written before Raft changes, and retired afterwards. So each manager that sees the witness in Raft can
- * find its object, and a new leader can finish the work.
+ * The record in the cluster object is written before Raft changes, and retired afterwards. So each manager that sees
+ * the witness in Raft can find its object, and a new leader can finish the work.
  */
 export function createWitnessLoop(members: ManagerMembers, web: Web, ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {

@@ -49,8 +49,8 @@ async function tryBucket({ env, store: { view }, web }: ControlContext): Promise
 }
 
 /**
- * Checks that the bucket's vote works with new credentials for the same target. A lone manager that stored unusable ones
- * would lose its quorum, and could not take them back.
+ * Checks that the bucket's vote works with new credentials for the same target. A lone manager that stored unusable
+ * ones would lose its quorum, and could not take them back.
  * @throws {SwarmError} FailedPrecondition.
  */
 export async function checkWitnessCredentials(

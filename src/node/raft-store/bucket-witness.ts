@@ -20,7 +20,7 @@ export function connectBucketWitness(
   directory: SwarmDirectory,
   store: Store,
   { nodeId, noteCheck }: { readonly nodeId: string; readonly noteCheck: NoteWitnessCheck },
-): Omit<WitnessRunnerOptions, 'readCommitted' | 'receive'> {
+): Omit<WitnessRunnerOptions, 'memberId' | 'readCommitted' | 'receive'> {
   const locator = new WitnessLocator(env, env.web)
   const path = join(directory.managerFiles, 'bucket-witness')
   return {

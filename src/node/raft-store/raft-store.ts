@@ -208,7 +208,8 @@ async function openParts(
   })
   const bucketTransport = new BucketTransport(env, transport, {
     ...connectBucketWitness(env, directory, store, { nodeId: identity.nodeId, noteCheck: noteWitnessCheck }),
-    readCommitted: () => ({ id, index: 0, term: 0, ...log.raft?.committed }),
+    memberId: id,
+    readCommitted: () => log.raft?.committed ?? { index: 0, term: 0 },
     receive: (replies) => log.raft?.receive(replies),
   })
   store.watch((commit) => events.onCommit(commit))

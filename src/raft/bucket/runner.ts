@@ -29,13 +29,17 @@ export class LostWitnessError extends Error {
   override readonly name = 'LostWitnessError'
 }
 
+type CurrentContent = WitnessContent & { readonly etag: string }
+
 export interface WitnessRunnerOptions {
+  /** The member on whose behalf the witness runs. */
+  readonly memberId: MemberId
   /** Called before each use, because the credentials can change. @throws if the bucket is not known. */
   readonly locate: (id: MemberId) => WitnessLocation
   /** Holds the newest version of the object that this member has seen. It serves only to recognize an earlier one. */
   readonly lastSeen: WholeFile
-  /** Returns this member's ID, and the position of its last committed entry. */
-  readonly readCommitted: () => { readonly id: MemberId; readonly index: number; readonly term: number }
+  /** Returns the position of this member's last committed entry. */
+  readonly readCommitted: () => { readonly index: number; readonly term: number }
   /** Delivers the witness's replies to this member's Raft driver. */
   readonly receive: (replies: readonly Message[]) => void
   /** Reports whether this member can use the witness. If it rejects, the next check comes soon. */
@@ -135,7 +139,7 @@ export class WitnessRunner {
   // ---- The object
 
   /** @throws {LostWitnessError} */
-  async #read(location: WitnessLocation): Promise<WitnessContent & { readonly etag: string }> {
+  async #read(location: WitnessLocation): Promise<CurrentContent> {
     const { lastSeen } = this.#options
     const object = await location.store.read(this.id)
     if (object === undefined) throw new LostWitnessError('the object with its votes is missing')
@@ -180,32 +184,24 @@ export class WitnessRunner {
   async #tryBucket(): Promise<void> {
     if (this.#isStopped) return
     const location = this.#options.locate(this.id)
-    const { counter, state, etag } = await this.#read(location)
+    const content = await this.#read(location)
     if (this.#isStopped) return
-    const own = this.#options.readCommitted()
-    // A copy of a server's disk, started elsewhere, can take the vote. Its term then causes an election here, after which
-    // the witness accepts this cluster again.
-    if (state.term > own.term)
-      this.#options.receive([
-        { from: this.id, to: own.id, term: state.term, type: 'heartbeatReply', readSequence: 0 },
-      ])
-    if (this.#env.monotonicMs() < this.#nextTestWriteMs) return
-    // The test write also records how far the log goes, so that an old copy of a server gets no vote.
-    const position = {
-      type: 'append',
-      prevIndex: own.index,
-      prevTerm: own.term,
-      entries: [],
-      commit: 0,
-    } as const
-    const step = stepPassive(state, {
-      from: own.id,
-      to: this.id,
-      term: Math.max(state.term, own.term),
-      ...position,
-    })
-    // Whether this write succeeds or another member's came first, `etag` is outdated afterwards.
+    // A copy of a server's disk, started elsewhere, can take the vote. This member then learns of that term, and the
+    // election that follows makes the witness accept this cluster again.
+    const envelope = { from: this.id, to: this.#options.memberId, term: content.state.term }
+    if (envelope.term > this.#options.readCommitted().term)
+      this.#options.receive([{ ...envelope, type: 'heartbeatReply', readSequence: 0 }])
+    if (this.#env.monotonicMs() >= this.#nextTestWriteMs) await this.#testWrite(location, content)
+  }
+
+  /** Also records how far the log is committed, so that an old copy of a server gets no vote. */
+  async #testWrite(location: WitnessLocation, { counter, state, etag }: CurrentContent): Promise<void> {
+    const { index, term } = this.#options.readCommitted()
+    const envelope = { from: this.#options.memberId, to: this.id, term: Math.max(state.term, term) }
+    const position = { prevIndex: index, prevTerm: term, entries: [], commit: 0 }
+    const step = stepPassive(state, { ...envelope, type: 'append', ...position })
     const content = { counter: counter + 1, state: step.state }
+    // Whether this write succeeds or another member's came first, `etag` is outdated afterwards.
     await this.#write(location, content, etag)
     if (await this.#write(location, content, etag)) {
       this.#unsafe = new UnsafeStoreError(ignoresIfMatchText)

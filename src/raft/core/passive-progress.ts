@@ -1,12 +1,12 @@
 import { Progress, type FlowLimits } from './progress.js'
 
 /**
- * How many election timeouts a passive witness may take, before a leader or a candidate gives up. A distant bucket can need
- * longer than one for a reply. The wait is safe, because each write and each read still needs the witness's reply.
+ * How many election timeouts a passive witness may take, before a leader or a candidate gives up. A distant bucket
+ * needs longer than one for a reply. The wait is safe, because each write and each read still needs that reply.
  */
 export const passiveTimeouts = 10
 
-/** The leader's view of a passive witness. It differs from other followers in that its messages are slow and cost money. */
+/** The leader's view of a passive witness. Unlike those to other followers, its messages are slow and cost money. */
 export class PassiveProgress extends Progress {
   readonly #heartbeatTicks: number
   #sentIndex = 0
@@ -38,7 +38,7 @@ export class PassiveProgress extends Progress {
     this.#sentIndex = this.match
   }
 
-  /** The witness starts no elections, so it needs a heartbeat only to confirm a read, or that the leader still leads. */
+  /** The witness starts no elections, so it needs a heartbeat only for a read, or for the quorum check. */
   needsHeartbeat(readSequence: number): boolean {
     return this.readSequence < readSequence || this.silentTicks >= this.#heartbeatTicks
   }

@@ -243,7 +243,8 @@ export class SimulatedMember {
         read: () => Promise.resolve(this.#lastSeen),
         replace: (text) => Promise.resolve(void (this.#lastSeen = text)),
       },
-      readCommitted: () => ({ id: this.id, index: 0, term: 0, ...this.#driver?.committed }),
+      memberId: this.id,
+      readCommitted: () => this.#driver?.committed ?? { index: 0, term: 0 },
       receive: (replies) => {
         for (const { from, type, term } of replies) sim.trace('deliver', from, this.id, type, term)
         this.#driver?.receive(replies)
