@@ -111,7 +111,9 @@ async function narrow(whole: Range, { since, until }: LogQuery): Promise<Range> 
 async function bisect({ file, start, end }: Range, time: string): Promise<Range> {
   while (end - start > blockBytes.first) {
     const middle = Math.floor((start + end) / 2)
-    const found = findTime(await read(file, middle, blockBytes.most))
+    const block = await read(file, middle, blockBytes.most)
+    // Skip the first entry, because the block may begin inside its time.
+    const found = findTime(block.subarray(block.indexOf(newline) + 1))
     if (found === undefined) break
     if (found < time) start = middle
     else end = middle

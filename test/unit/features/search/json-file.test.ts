@@ -82,6 +82,17 @@ test('a search of a short period reads only that part of the file', async (t) =>
   assert.ok(steps <= 3, `${steps} blocks`)
 })
 
+test('a search finds any time quickly, even if the middle of the file is inside a timestamp', async (t) => {
+  const lines = Array.from({ length: 30_000 }, (_, index) => aLine(100 * index + 1, String(index)))
+  const path = writeLog(t, lines.map(toEntries).join(''))
+  for (let index = 0; index < lines.length; index += 1000) {
+    const query = { ...everything, since: timeAt(100 * index), until: timeAt(100 * index + 50) }
+    const { lines: found, steps } = await readAll(await searchJsonFile('t', path, query))
+    assert.deepEqual(found, [lines[index]])
+    assert.ok(steps <= 3, `${steps} blocks for line ${index}`)
+  }
+})
+
 test('a search skips the damage of a power cut, and splits an endless line', async (t) => {
   const [first, long, last] = [aLine(0, 'first'), aLine(1, 'y'.repeat(500_000)), aLine(2, 'last')]
   const damage = `{"log":"cut${'\0'.repeat(300_000)}`
