@@ -8,6 +8,7 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/data/year/year-3.soak.test.ts',
   'e2e/docs/tutorial.soak.test.ts',
   'e2e/docs/tutorial-encryption.soak.test.ts',
+  'e2e/docs/two-servers/power-cuts.soak.test.ts',
   'e2e/hosts/interruptions.soak.test.ts',
   'e2e/hosts/upgrade-from-release.soak.test.ts',
   'e2e/migrate/docker-20.soak.test.ts',

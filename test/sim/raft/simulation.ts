@@ -204,15 +204,16 @@ export class Simulation implements SimulationContext {
     const { clock, oracle } = this
     const deadlineMs = clock.nowMs + convergeMs
     const { acknowledged } = oracle.counts
-    let proposedBy: SimulatedMember | undefined
+    // A write can be lost with its term, even if the same member leads again.
+    let proposedInTerm: number | undefined
     for (;;) {
       await this.runUntil(clock.nowMs + 500)
       const leader = [...this.members.values()].find((member) => member.leads)
-      if (leader !== undefined && leader !== proposedBy) {
-        proposedBy = leader
+      if (leader !== undefined && leader.driver?.leadership.term !== proposedInTerm) {
+        proposedInTerm = leader.driver?.leadership.term
         this.clients.write(leader)
       }
-      const wrote = proposedBy !== undefined && oracle.counts.acknowledged > acknowledged
+      const wrote = proposedInTerm !== undefined && oracle.counts.acknowledged > acknowledged
       const late = clock.nowMs > deadlineMs
       if (late && leader === undefined) throw new Violation('no leader after the faults ended')
       if (late && !wrote) throw new Violation('no write after the faults ended')
