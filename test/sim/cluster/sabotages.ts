@@ -22,21 +22,22 @@ export class Stage extends FailoverShop {
     super(cluster)
     const { equip, world } = cluster
     cluster.storage = new SimulatedStorage(world)
-    cluster.equip = (machine) => {
-      equip(machine)
-      machine.newExecutor = () => this.proxies.executorFor(machine)
-      // A proxy sends no requests to a node whose data path is only simulated.
-      machine.newDataPath = () => ({ description: { addr: '' }, setTables: () => Promise.resolve() })
-    }
     const env: Env = Object.assign(new SimulatedEnv(), {
       nowMs: () => Date.UTC(2026, 0, 1) + world.clock.nowMs,
       after: (delayMs: number, fn: () => void) => world.clock.after(delayMs, fn),
     })
-    cluster.network.web = new FakeAcme(
+    const acme = new FakeAcme(
       env,
       90 * 24 * 3600_000,
       () => this.proxies.running[0]?.[1].config.thumbprint,
     )
+    cluster.equip = (machine) => {
+      equip(machine)
+      machine.web = acme
+      machine.newExecutor = () => this.proxies.executorFor(machine)
+      // A proxy sends no requests to a node whose data path is only simulated.
+      machine.newDataPath = () => ({ description: { addr: '' }, setTables: () => Promise.resolve() })
+    }
   }
 
   override async start(build: Build): Promise<void> {
