@@ -26,11 +26,7 @@ export class Stage extends FailoverShop {
       nowMs: () => Date.UTC(2026, 0, 1) + world.clock.nowMs,
       after: (delayMs: number, fn: () => void) => world.clock.after(delayMs, fn),
     })
-    const acme = new FakeAcme(
-      env,
-      90 * 24 * 3600_000,
-      () => this.proxies.running[0]?.[1].config.thumbprint,
-    )
+    const acme = new FakeAcme(env, 90 * 24 * 3600_000, () => this.proxies.running[0]?.[1].config.thumbprint)
     cluster.equip = (machine) => {
       equip(machine)
       machine.web = acme
