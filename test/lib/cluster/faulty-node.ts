@@ -160,9 +160,12 @@ export class FaultyNode {
       const live = (await this.containers(name)).filter(({ State }) => State === 'running')
       return live.length === 1 && live[0]?.Id === task.Status.ContainerStatus?.ContainerID
     })
-    const containers = await this.containers(name)
-    const known = (await this.tasks(name)).map(({ ID }) => ID)
-    for (const { Labels } of containers) assert.ok(known.includes(Labels['com.docker.swarm.task.id'] ?? ''))
+    // A surplus task can be deleted between the two lists.
+    const containers = await eventually(`a task for each container of ${name}`, async () => {
+      const all = await this.containers(name)
+      const known = (await this.tasks(name)).map(({ ID }) => ID)
+      return all.every(({ Labels }) => known.includes(Labels['com.docker.swarm.task.id'] ?? '')) && all
+    })
     assert.equal(
       new Set(containers.map(({ Labels }) => Labels['com.docker.swarm.task.id'])).size,
       containers.length,
