@@ -223,7 +223,8 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     await tasksRun()
     // If skepd stops while it starts its first task, it leaves this container.
     await debian.run(`export DOCKER_HOST=unix:///run/skep-engine.sock
-docker create --name $(docker events --since 0 --until 0s | grep -Eo 'skep-log-options-\\w+' | tail -n 1) busybox`)
+events=$(docker events --since 0 --until $(date +%s.%N))
+docker create --name $(echo "$events" | grep -Eo 'skep-log-options-\\w+' | tail -n 1) busybox`)
     const printed = await debian.run('apt-get purge --yes skep')
     assert.match(printed, /The data of the swarm stays in \/var\/lib\/skep/)
     const left = (await files()).filter((path) => !filesBefore.includes(path) && !mayStay.test(path))
