@@ -18,6 +18,8 @@ interface Cost {
 const stacks = 12
 /** Timing decides how often a command asks for progress or follows a log, and how many reports it gets. */
 const progressRequest = /\/(watch|progress)\b|[?&](wait|follow)=true|\/attach\b|\/wait\b/
+/** Timing also decides how many of the project's own containers are left when `down` lists them. */
+const cleanupRequest = /^GET \/containers\/json\?all=1&.*stack\.namespace%3Dshop/
 /** IDs and times differ in length. Listing only the names of the other stacks' services would exceed this. */
 const marginBytes = 1500
 
@@ -59,7 +61,7 @@ async function measure(skepd: Skepd, lab: StacksLab, command: ProjectCommand): P
     })
     daemon.on('data', ({ length }) => {
       bytes += length
-      if (progressRequest.test(request)) return
+      if (progressRequest.test(request) || cleanupRequest.test(request)) return
       largestResponses.set(request, Math.max(bytes, largestResponses.get(request) ?? 0))
     })
     // A command that has its result drops its connections.
