@@ -61,8 +61,9 @@ async function measure(skepd: Skepd, lab: StacksLab, command: ProjectCommand): P
     })
     daemon.on('data', ({ length }) => {
       bytes += length
-      if (progressRequest.test(request) || cleanupRequest.test(request)) return
-      largestResponses.set(request, Math.max(bytes, largestResponses.get(request) ?? 0))
+      if (progressRequest.test(request)) return
+      const counted = cleanupRequest.test(request) ? 0 : bytes
+      largestResponses.set(request, Math.max(counted, largestResponses.get(request) ?? 0))
     })
     // A command that has its result drops its connections.
     pipeline(client, daemon, client, () => daemon.destroy())
