@@ -17,7 +17,7 @@ const managers = ['10.201.0.1', '10.201.0.2', '10.201.0.3']
 const worker = '10.201.0.4'
 const addresses = [...managers, worker]
 
-/** The Compose keys that the latest cluster version has added, each with a service that uses it. */
+/** The Compose keys that cluster version 2 has added, each with a service that uses it. */
 const newKeys: Readonly<Record<string, object>> = {
   runtime: { runtime: 'runc' },
   device_cgroup_rules: { device_cgroup_rules: ['c 1:11 w'] },
@@ -97,7 +97,7 @@ suite('an upgrade from the previous release', { skip }, () => {
     for (const address of managers) {
       for (const key of Object.keys({ ...newKeys, ...newManagerKeys })) {
         const line = `skep ${writeNewProject([key])} deploy --host ssh://root@${address}`
-        const reason = `services\\.${key}\\.\\w+: needs cluster version ${latestClusterVersion}, .* host upgrade`
+        const reason = `services\\.${key}\\.\\w+: needs cluster version 2, .* host upgrade`
         assert.match(await lab.run(line, { code: 1 }), new RegExp(reason))
       }
     }
@@ -198,7 +198,7 @@ suite('an upgrade from the previous release', { skip }, () => {
   step('this build upgrades them, fails no request, and replaces no task', async () => {
     await lab.run(`export PATH=${lab.source}/bin:$PATH`)
     const containers = await listContainers()
-    const hasNewKeys = (await readClusterVersion()) < latestClusterVersion
+    const hasNewKeys = (await readClusterVersion()) < 2
     const { pages, reports } = await sendTrafficDuring(() =>
       upgradeInSteps(async (upgradedHosts) => {
         if (hasNewKeys && upgradedHosts === managers.length - 1) await checkMixedManagers()

@@ -198,8 +198,8 @@ export const skepExamples: Examples = {
       acknowledged: [],
       warnings: [],
       versions: {
-        clusterVersion: 2,
-        builds: [{ release: '0.2.0', clusterVersion: 2, hostnames: ['node-1'] }],
+        clusterVersion: 3,
+        builds: [{ release: '0.2.0', clusterVersion: 3, hostnames: ['node-1'] }],
       },
       encryption: 'off',
       hasLeader: true,
