@@ -1,5 +1,6 @@
 // Reads a Compose project that a client has sent to the API. The client has already resolved it with `docker compose
 // config`, because a manager can read neither the user's files nor the user's variables.
+import { limits } from '../model/limits.js'
 import { completeModel } from './complete.js'
 import { rewriteLayer, applyRules, type Layer } from './layer.js'
 import { longForms } from './long-forms.js'
@@ -20,7 +21,7 @@ import {
 } from './tree.js'
 
 /** Far more levels than the schema has. It bounds the recursion into `x-` extensions, which may nest freely. */
-const maxDepth = 64
+const maxDepth = limits.modelDepth.max
 
 /**
  * Reads the output of `docker compose config --format json` as the project `stack`. Short forms work too.

@@ -26,6 +26,7 @@ import { WebSockets } from './web-sockets.js'
 import { undefinedRoute } from './access/roles.js'
 import { isOwnPath, methods } from './schema/route-name.js'
 import { SwarmError } from '../model/errors.js'
+import { limits } from '../model/limits.js'
 
 export interface AppOptions {
   /** Size limit for request bodies that Skep reads itself. Bodies passed through to the engine have no limit. */
@@ -40,7 +41,7 @@ export interface AppOptions {
 }
 
 /** Large enough for a config of 1 MB, which is 1.4 MB in base64. */
-const defaultBodyLimitBytes = 8 * 1024 * 1024
+const defaultBodyLimitBytes = limits.bodyBytes.max
 /** Length limit for IDs and names in URL paths. It is generous, because Docker has no limit. */
 const maxPathPartLength = 8192
 

@@ -6,6 +6,7 @@ import { tryParseJson } from '../text/json.js'
 import { readLabel } from '../labels/index.js'
 import { isWithin } from '../volumes/local-volumes.js'
 import { Shape } from '../validation/shape.js'
+import { limits } from '../limits.js'
 
 /**
  * `skep deploy` ships a Compose project's files to the nodes as archives in secrets. This container label lists the
@@ -14,7 +15,7 @@ import { Shape } from '../validation/shape.js'
 export const shippedFilesLabel = 'skep.files'
 
 /** Limits on the unpacked contents of one archive. A node keeps a separate copy in memory for each task. */
-export const shippingLimits = { bytes: 8 * 1024 * 1024, entries: 2000 } as const
+export const shippingLimits = { bytes: limits.shippedBytes.max, entries: limits.shippedEntries.max } as const
 
 const Id = Type.Integer({ minimum: 0, maximum: 2 ** 32 - 2 })
 const HeaderSchema = Type.Object({

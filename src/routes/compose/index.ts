@@ -2,6 +2,7 @@ import { withModelPath } from '../../compose/refusals.js'
 import { newNotes } from '../../compose/service-note.js'
 import { memoize } from '../../env/memoize.js'
 import { ownTurn } from '../../env/turns.js'
+import { limits } from '../../model/limits.js'
 import type { RouteContext } from '../context.js'
 import { decodeBody } from '../decode/body.js'
 import { decodeStrictly } from '../decode/strict.js'
@@ -12,7 +13,7 @@ import type { TranslationJob } from './messages.js'
 import { Translator } from './translator.js'
 
 /** The limit on JSON values in an administrator's specs. One transaction stores them all, and blocks Raft meanwhile. */
-const maxValues = 25_000
+const maxValues = limits.modelValues.max
 
 const getTranslator = memoize((context: RouteContext) => new Translator(context))
 

@@ -1,3 +1,5 @@
+import { limits } from '../../model/limits.js'
+
 /**
  * A JSON syntax tree. Unlike `JSON.parse`, it preserves duplicate fields and the exact text of numbers, because both
  * matter to Go's decoder. Error messages match Go's (encoding/json, scanner.go).
@@ -33,7 +35,7 @@ export class JsonSyntaxError extends Error {
 }
 
 /** Maximum nesting depth. Go allows 10,000 levels, but that would overflow the stack here. */
-const maxDepth = 1000
+const maxDepth = limits.jsonDepth.max
 
 /** Parses the first JSON value in `text`, and returns it with the index where it ends. Ignores the remaining text. */
 export function parseJson(text: string): { readonly value: JsonValue; readonly end: number } {

@@ -1,6 +1,7 @@
 import { IncomingMessage } from 'node:http'
 import type { Env } from '../../env/env.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
+import { limits } from '../../model/limits.js'
 import { tryParseJson } from '../../model/text/json.js'
 import { JsonValueCounter } from './json-values.js'
 
@@ -20,11 +21,11 @@ const maxPauseMs = 60_000
 const drainFactor = 16
 
 /** Limits the JSON values in a request body, because each costs time to parse and store. A service has about 100. */
-export const maxJsonValues = 10_000
+export const maxJsonValues: number = limits.bodyValues.max
 /**
  * Replaces `maxJsonValues` on a route with `takesPorts`, because clients expand a port range into one entry per port.
  */
-export const maxValuesWithPorts = 500_000
+export const maxValuesWithPorts = limits.bodyValuesWithPorts.max
 
 /** Chunks are concatenated in groups of this size, because a tiny chunk uses far more memory than its content. */
 const chunksPerGroup = 1024

@@ -1,6 +1,7 @@
 import { checkDiscovery } from '../../../model/services/discovery.js'
 import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import { badSpec, badField } from '../../../model/errors.js'
+import { limits } from '../../../model/limits.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
 import { findMountAt } from '../../../model/volumes/service-data.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -17,7 +18,7 @@ const lastPort = 65535
  * Maximum size of an endpoint spec, enough for about 8,000 ports. The allocator writes two copies of the port list into
  * a single Raft log entry, and that entry must fit in `maxEntryBytes`.
  */
-const maxEndpointBytes = 640 * 1024
+const maxEndpointBytes = limits.endpointBytes.max
 
 /**
  * Validates a normalised spec in Docker's order. Checks against other objects in the cluster come later.
