@@ -9,8 +9,11 @@ import { refillBallast, releaseBallast } from './ballast.js'
 import { systemFiles } from './system-files.js'
 import { systemWeb } from './web.js'
 
-/** Matches the bridges and veth pairs of container engines. Other nodes cannot reach this node through them. */
-const engineInterface = /^(docker|br-|veth|podman|cni|sk)/
+/**
+ * Matches the bridges and veth pairs of container engines. Other nodes cannot reach this node through them. Docker
+ * names a bridge after its network's ID, while one such as `br-lan` is the host's own.
+ */
+export const engineInterface = /^(docker|br-[\da-f]{12}$|veth|podman|cni|sk)/
 
 export const systemNetwork: TlsNetwork = {
   createServer,
