@@ -4,6 +4,8 @@ import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { latestClusterVersion } from '../model/cluster/cluster-version.js'
 import { epoch, formatProblem } from '../model/cluster/data-format.js'
+import { upgradeSwarmDirectory } from '../model/old-formats/swarm-directory.js'
+import { SwarmDirectory } from '../node/membership/state-file.js'
 import { Shape } from '../model/validation/shape.js'
 import { OptionError } from './options.js'
 
@@ -17,7 +19,7 @@ const FormatSchema = Type.Object({
 const formatShape = new Shape(FormatSchema)
 
 /**
- * Checks that this skepd can read the data root, and records its cluster version in `format.json`.
+ * Checks that this skepd can read the data root, converts its files, and records its cluster version in `format.json`.
  * @param version the version of this skepd
  * @throws {OptionError} if the data is too new or too old, or `format.json` is damaged.
  */
@@ -39,6 +41,7 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
       throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${writer}`)
     }
   }
+  await upgradeSwarmDirectory(systemFiles, new SwarmDirectory(systemFiles, dataRoot).path)
   const mark = { format: epoch, clusterVersion: latestClusterVersion, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }

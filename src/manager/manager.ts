@@ -12,6 +12,7 @@ import { createDataLocateLoop } from './data/locate-loop.js'
 import { createIdleDataLoop } from './data/idle-loop.js'
 import { createKeptVolumeLoop } from './data/kept-volume-loop.js'
 import { createDataReleaseLoop } from './data/release-loop.js'
+import { createStrayLockLoop } from './data/lock-loop.js'
 import { createDataMarkLoop } from './data/mark-loop.js'
 import { createDataSearchLoop } from './data/search-loop.js'
 import { createDeploymentLoop } from './deployments/deployment-loop.js'
@@ -438,6 +439,7 @@ export class Manager implements ManagerContext {
       createAllocatorLoop,
       createSchedulerLoop,
       createRebalancerLoop,
+      createStrayLockLoop,
       createDataSearchLoop(createDataInspector(env, getCallee)),
       createVolumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
       createDataLocateLoop(createDataInspector(env, getCallee)),

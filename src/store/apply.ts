@@ -2,6 +2,7 @@ import { clusterError } from '../model/errors.js'
 import type { Meta, Revision, TableName, Tables, Task } from '../model/objects.js'
 import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
+import { asWritten, upgrade } from './upgraded.js'
 
 /**
  * Object types that both users and managers write to. Each such object remembers its recent versions that had the same
@@ -35,7 +36,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
       if (service === undefined)
         throw clusterError('NotFound', `service ${action.object.serviceId} not found`)
       if (action.table === 'revisions') {
-        const revision: Revision = { version: index, spec: service.spec, ...action.object }
+        const revision: Revision = { version: index, spec: asWritten(service).spec, ...action.object }
         return buildCreation(tables, 'revisions', revision)
       }
       const task: Task = { version: index, spec: service.spec.TaskTemplate ?? {}, ...action.object }
@@ -46,7 +47,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
       if (before === undefined)
         throw clusterError('NotFound', `${singular(action.table)} ${action.id} not found`)
       const after = {
-        ...before,
+        ...asWritten(before),
         ...action.set,
         version: index,
         ...(specIsVersioned.has(action.table) && {
@@ -55,7 +56,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
         updatedAtMs: action.updatedAtMs,
       } as Tables[TableName]
       for (const field of action.unset) Reflect.deleteProperty(after, field)
-      return { table: action.table, id: action.id, before, after } as Change
+      return { table: action.table, id: action.id, before, after: upgrade(action.table, after) } as Change
     }
     case 'remove': {
       const before = tables[action.table].get(action.id)
@@ -92,7 +93,7 @@ export function mustBeNew(tables: TableSet, table: TableName, id: string): void 
     throw clusterError('AlreadyExists', `${singular(table)} ${id} already exists`)
 }
 
-function buildCreation(tables: TableSet, table: TableName, object: Meta): Change {
+function buildCreation(tables: TableSet, table: TableName, object: Tables[TableName]): Change {
   mustBeNew(tables, table, object.id)
-  return { table, id: object.id, before: undefined, after: object } as Change
+  return { table, id: object.id, before: undefined, after: upgrade(table, object) } as Change
 }

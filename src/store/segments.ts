@@ -17,6 +17,7 @@ import { getOrInsert } from '../env/maps.js'
 import { tableNames, type Meta, type Service, type TableName, type Task } from '../model/objects.js'
 import type { TaskSpec } from '../model/spec/index.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'
+import { asWritten } from './upgraded.js'
 
 /**
  * The SQLite schema for cluster objects. Each flush appends segments: encrypted JSON with the objects that changed
@@ -124,7 +125,7 @@ export class FlushSegments {
   *put({ table, objects, gone }: ChangedObjects): Generator<SqlOp> {
     let segment = new SegmentText(table)
     for (const object of objects) {
-      segment.add(object)
+      segment.add(asWritten(object))
       if (segment.length < segmentLength) continue
       yield this.#insert(segment)
       segment = new SegmentText(table)

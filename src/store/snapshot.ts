@@ -5,6 +5,7 @@ import type { TaskSpec } from '../model/spec/index.js'
 import type { View } from './schema.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'
 import { checkSupported, UnsupportedStateError } from './unsupported.js'
+import { asWritten } from './upgraded.js'
 
 /**
  * One JSON line of a snapshot, which sends the whole store to a member that is too far behind for the log. The first
@@ -35,7 +36,8 @@ function* lines(
   const specs = new Map<TaskSpec, number>()
   let count = 0
   for (const { table, objects } of tables) {
-    for (const object of objects) {
+    for (const seen of objects) {
+      const object = asWritten(seen)
       count++
       if (table !== 'tasks') {
         yield { table, object }

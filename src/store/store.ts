@@ -8,6 +8,7 @@ import { evaluate, put, type Change } from './apply.js'
 import { ClusterClock } from './cluster-clock.js'
 import { emptyTables, type TableSet, type View } from './schema.js'
 import { Draft, type Completer, type Tx } from './transaction.js'
+import { upgrade } from './upgraded.js'
 
 /** The changes of one log entry. Watchers receive them once the entry is applied. */
 export interface Commit {
@@ -174,7 +175,8 @@ export class Store {
       put(this.#committed, table, id, after)
       put(this.#head, table, id, after)
     }
-    for (const { table, object } of objects) {
+    for (const { table, object: written } of objects) {
+      const object = upgrade(table, written)
       gone.get(table)?.delete(object.id)
       this.clock.learn(table, object)
       change(table, object.id, object)

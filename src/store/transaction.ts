@@ -16,6 +16,7 @@ import type { Action, NewObject, Patch, TableAction } from './action.js'
 import { evaluate, mustBeNew, put, singular, type Change } from './apply.js'
 import type { ClusterClock } from './cluster-clock.js'
 import { isUniquelyNamed, type TableSet, type View } from './schema.js'
+import { asWritten, findUpgradePatch } from './upgraded.js'
 
 /** A transaction. Reads see its own writes and those of all earlier transactions, even if not yet committed. */
 export interface Tx extends View {
@@ -106,7 +107,8 @@ export class Draft {
     const set: Record<string, unknown> = {}
     const unset: string[] = []
     const fields = table === 'tasks' ? withWholeGroups(this.#head.tasks.get(id), patch) : patch
-    for (const [field, value] of Object.entries(fields)) {
+    const upgradePatch = findUpgradePatch(this.#head[table].get(id))
+    for (const [field, value] of Object.entries(upgradePatch ? { ...upgradePatch, ...fields } : fields)) {
       if (value === undefined) unset.push(field)
       else set[field] = value
     }
@@ -120,7 +122,9 @@ export class Draft {
   /** Sets the written objects' version to the log index. Mutating them is safe: no other code has seen them yet. */
   commitAs(index: number): void {
     for (const { after } of this.changes) {
-      if (after?.version === unnumbered) (after as { version: number }).version = index
+      if (after?.version !== unnumbered) continue
+      const [seen, written]: [{ version: number }, { version: number }] = [after, asWritten(after)]
+      seen.version = written.version = index
     }
   }
 

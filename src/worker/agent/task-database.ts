@@ -11,6 +11,7 @@ import type {
 } from '../../model/networks/data-path.js'
 import type { EncryptionPhase } from '../../model/networks/encryption.js'
 import type { TaskReport } from '../../model/objects.js'
+import { upgradeTask } from '../../model/old-formats/tasks.js'
 
 /** Persists the network tables across restarts: the overlay networks' nodes, endpoints and services. */
 export interface TableStorage {
@@ -109,7 +110,8 @@ export class TaskDatabase implements TaskStorage {
       const { task, lacksRegistryAuth } = JSON.parse(textColumn(row, 'data')) as Row
       const status = JSON.parse(textColumn(row, 'status')) as TaskReport
       const isAssigned = numberColumn(row, 'assigned') !== 0
-      return { task: { ...task, status }, status, isAssigned, lacksRegistryAuth }
+      const upgraded = upgradeTask({ ...task, status })
+      return { task: upgraded, status: upgraded.status, isAssigned, lacksRegistryAuth }
     })
   }
 

@@ -2,6 +2,7 @@
 // task starts, the marker shows whether the directory was replaced, or restored from an old snapshot.
 import { systemFiles } from '../../env/system-files.js'
 import type { DataFacts } from '../../model/volumes/data-check.js'
+import { oldMarkerAttribute, upgradeMarkerText } from '../../model/old-formats/volumes.js'
 import { lastTimeMs } from '../../model/text/time.js'
 import { cFunctionInPool } from '../../env/libc.js'
 
@@ -21,12 +22,19 @@ const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: old=(\d+))?$/
 const getxattr = cFunctionInPool('long', 'getxattr', 'const char *, const char *, void *, size_t')
 const setxattr = cFunctionInPool('int', 'setxattr', 'const char *, const char *, void *, size_t, int')
 
+async function readAttribute(directory: string, attribute: string): Promise<string> {
+  const value = Buffer.alloc(maxBytes)
+  const length = await getxattr(directory, attribute, value, maxBytes)
+  return value.toString('latin1', 0, Math.max(0, length))
+}
+
 /** Returns undefined if the directory has no marker, or if the host has no such attributes. */
 export async function readMarker(directory: string): Promise<StoredMarker | undefined> {
   if (process.platform !== 'linux') return undefined
-  const value = Buffer.alloc(maxBytes)
-  const length = await getxattr(directory, name, value, maxBytes)
-  const [, id, atMs, nodeId, oldSinceMs] = format.exec(value.toString('latin1', 0, Math.max(0, length))) ?? []
+  const text =
+    (await readAttribute(directory, name)) ||
+    upgradeMarkerText(await readAttribute(directory, oldMarkerAttribute))
+  const [, id, atMs, nodeId, oldSinceMs] = format.exec(text) ?? []
   if (id === undefined) return undefined
   const time = (digits = '') => Math.min(Number(digits), lastTimeMs)
   return {

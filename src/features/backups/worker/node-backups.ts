@@ -4,6 +4,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { IoEnv } from '../../../env/io.js'
 import { chooseSnapshot, getRepositoryUrl, swarmTag } from '../../../model/backups/backups.js'
+import { upgradeSwarmDirectory } from '../../../model/old-formats/swarm-directory.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/volumes/local-volumes.js'
 import { maxTransferMs } from '../../../wire/calls/volume-calls.js'
@@ -106,6 +107,7 @@ export class NodeBackups {
       await withDeadline(this.#env, maxTransferMs, (deadline) =>
         this.#with({ repository }, { ownMounts }, deadline, restore),
       )
+      await upgradeSwarmDirectory(this.#env.files, swarmDirectory)
       yield* this.#env.files.stream(archive)
     } finally {
       await this.#env.files.remove(archive)

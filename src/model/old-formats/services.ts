@@ -1,0 +1,111 @@
+import { fieldGroup } from '../field-group.js'
+import type { Deployment, Endpoint, GoodRelease, Release, Service, UpdateStatus } from '../objects.js'
+import type { SiteOutage } from '../services/sites.js'
+import type { Attempt, DeploymentCause } from '../stacks/deployment.js'
+import { upgradeServiceSpec } from './labels.js'
+
+interface OldGoodRelease extends GoodRelease {
+  readonly hasNewerData?: true
+  readonly slotsWithNewerData?: readonly number[]
+}
+
+interface OldUpdateStatus extends UpdateStatus {
+  readonly stall?: string
+}
+
+interface OldOutage extends SiteOutage {
+  readonly answer?: SiteOutage['response']
+  readonly followsDeployment?: true
+}
+
+interface OldService extends Service {
+  readonly held?: readonly Release[]
+  readonly goodEndpoint?: Endpoint
+  readonly good?: OldGoodRelease
+  readonly updateStatus?: OldUpdateStatus
+  readonly outage?: OldOutage
+}
+
+export function upgradeService({ held, goodEndpoint, ...service }: OldService): Service {
+  const { good, previousSpec, updateStatus, outage, specVersion } = service
+  // Skep 0.1.0 ignored these two fields, so it did not clear them when an update succeeded.
+  const slotReleases = service.slotReleases ?? (updateStatus?.state === 'completed' ? undefined : held)
+  const earlierEndpoints = service.earlierEndpoints ?? (good && goodEndpoint && [goodEndpoint])
+  return {
+    ...upgradeRelease(service),
+    ...fieldGroup({
+      good: good && upgradeGoodRelease(good, specVersion),
+      slotReleases: slotReleases?.map(upgradeRelease),
+      earlierEndpoints,
+      previousSpec: previousSpec && upgradeServiceSpec(previousSpec),
+      updateStatus: updateStatus && upgradeUpdateStatus(updateStatus),
+      outage: outage && upgradeOutage(outage),
+    }),
+  }
+}
+
+/** Converts any object that has a service's spec. */
+export function upgradeRelease<T extends Pick<Release, 'spec'>>(release: T): T {
+  return { ...release, spec: upgradeServiceSpec(release.spec) }
+}
+
+function upgradeGoodRelease(old: OldGoodRelease, newestVersion: number): GoodRelease {
+  const { hasNewerData, slotsWithNewerData = [], ...good } = upgradeRelease(old)
+  // The old fields do not say which release has run on the data. The newest one can read it in any case.
+  return hasNewerData || slotsWithNewerData.length > 0 ? { versionOnData: newestVersion, ...good } : good
+}
+
+function upgradeUpdateStatus({ stall, rollout, ...status }: OldUpdateStatus): UpdateStatus {
+  const counters = rollout && { slots: rollout.slots, failures: rollout.failures }
+  return { ...fieldGroup({ rollbackReason: stall, rollout: counters }), ...status }
+}
+
+function upgradeOutage({ answer, followsDeployment, ...outage }: OldOutage): SiteOutage {
+  return { ...fieldGroup({ response: answer, hasFailedDeployment: followsDeployment }), ...outage }
+}
+
+interface OldCause extends Omit<DeploymentCause, 'kind'> {
+  readonly kind: DeploymentCause['kind'] | 'crashing' | 'ended' | 'paused' | 'rolled-back'
+}
+
+interface OldAttempt extends Omit<Attempt, 'id' | 'startedAtUnixMs' | 'cause'> {
+  readonly id?: string
+  readonly startedAtUnixMs?: number
+  readonly cause?: OldCause
+}
+
+interface OldDeployment extends Omit<Deployment, 'attempt'> {
+  readonly attempt?: OldAttempt
+  readonly hasFailed?: true
+}
+
+export function upgradeDeployment({ hasFailed, attempt, earlier, ...entry }: OldDeployment): Deployment {
+  const { id, setAtMs, author, message, services } = entry
+  const upgradeAttempt = ({ cause, ...run }: OldAttempt): Attempt =>
+    // An entry had one run, so its own fields described that run.
+    ({
+      ...(run.id === undefined && fieldGroup({ author, message })),
+      id: `${id}.0`,
+      startedAtUnixMs: setAtMs,
+      ...run,
+      ...(cause && { cause: upgradeCause(cause) }),
+    })
+  const failure: OldAttempt | undefined = hasFailed && {
+    state: 'failed',
+    startedAtMs: setAtMs,
+    services: services.map(({ Name }) => ({ name: Name, isChanged: true })),
+    pruned: [],
+  }
+  const latest = attempt ?? failure
+  return {
+    ...entry,
+    services: services.map(upgradeServiceSpec),
+    ...fieldGroup({ attempt: latest && upgradeAttempt(latest), earlier: earlier?.map(upgradeAttempt) }),
+  }
+}
+
+/** The old kinds named what became of an update whose task had failed. The text still tells that. */
+function upgradeCause({ kind, ...cause }: OldCause): DeploymentCause {
+  const isOld = kind === 'crashing' || kind === 'ended' || kind === 'paused' || kind === 'rolled-back'
+  return { kind: isOld ? 'crashed' : kind, ...cause }
+}
