@@ -1,18 +1,20 @@
-import { readFileSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { DirectoryError } from '../compose/project.js'
+import { getOrInsert } from '../env/maps.js'
+import { readToEnd, readUserFile } from '../client/user-file.js'
 
-/** Caches standard input, which can be read only once. */
-let standardInput: Buffer | undefined
+/** The content of standard input and of pipes, as in `--env-file <(sops -d prod.env)`. They can be read only once. */
+const piped = new Map<string, Buffer>()
 
-/** Reads a file, or returns undefined if it does not exist. The path `<cwd>/-` (a resolved `-`) reads stdin. */
+/**
+ * Reads a file, or returns undefined if it does not exist. The path `<cwd>/-` (a resolved `-`) reads stdin.
+ * @throws {Error} if the file is too large.
+ */
 export function readIfThere(path: string): Buffer | undefined {
-  try {
-    if (path === resolve('-')) return (standardInput ??= readFileSync(0))
-    return readFileSync(path)
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return undefined
-    throw code === 'EISDIR' ? new DirectoryError(path) : error
-  }
+  if (path === resolve('-')) return getOrInsert(piped, path, () => readToEnd(0, 'standard input'))
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (stats === undefined) return undefined
+  if (stats.isDirectory()) throw new DirectoryError(path)
+  return stats.isFile() ? readUserFile(path) : getOrInsert(piped, path, () => readUserFile(path))
 }

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { formatUnlockKey, parseUnlockKey } from '../ca/unlock-key.js'
 import { systemFiles } from '../env/system-files.js'
+import { readTextFile } from '../client/user-file.js'
 
 export const newKey = (): string => formatUnlockKey(randomBytes(32))
 
@@ -11,7 +12,7 @@ export const newKey = (): string => formatUnlockKey(randomBytes(32))
  * @throws {Error} if the file cannot be read, or does not contain a key.
  */
 export function readKeyFile(path: string): string {
-  const text = readFileSync(path, 'utf8').trim()
+  const text = readTextFile(path).trim()
   try {
     parseUnlockKey(text)
   } catch (error) {

@@ -1,12 +1,13 @@
 // Reads the configuration of the docker CLI, and reads and writes its contexts. In a context's metadata, Skep also
 // records the swarm's ID and its managers, so that `skep` can fail over to another manager.
 import { createHash } from '../env/hash.js'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { errorText } from '../model/errors.js'
 import type { KnownManager, KnownSwarm } from './ssh-endpoint.js'
 import { isSameHost } from './ssh.js'
+import { readTextFile } from './user-file.js'
 
 /** Environment variables, such as `process.env`. */
 export type ProcessVariables = Readonly<Record<string, string | undefined>>
@@ -24,7 +25,7 @@ interface CliConfig {
 
 export function readConfig(environment: ProcessVariables): CliConfig {
   const path = join(configDirectory(environment), 'config.json')
-  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as object) : {}
+  return existsSync(path) ? (JSON.parse(readTextFile(path)) as object) : {}
 }
 
 export function contextDirectory(part: 'meta' | 'tls', name: string, environment: ProcessVariables): string {
@@ -84,7 +85,7 @@ export interface ContextHosts {
 
 function parseContextFile(path: string): ContextFile {
   try {
-    return JSON.parse(readFileSync(path, 'utf8')) as ContextFile
+    return JSON.parse(readTextFile(path)) as ContextFile
   } catch (cause) {
     throw new Error(`cannot read the Docker context in ${path}: ${errorText(cause)}`, { cause })
   }

@@ -1,9 +1,9 @@
 // Converts the short syntax of each Compose key to its long form, such as `"8080:80"` to a mapping with `published` and
 // `target`, and gives each scalar its type. Later code, such as the merging of files, then sees only one form.
 import { mapValues } from '../env/own.js'
+import { splitCommand } from './commands.js'
 import { parsePort } from './ports.js'
 import { toBoolean, toBytes, toDuration, toFileMode, toInteger, toNumber, toText } from './scalars.js'
-import { splitShellWords } from './shell-words.js'
 import {
   asMapping,
   isList,
@@ -41,10 +41,6 @@ function keyed(inner: Value): Rewrite {
 /** Returns a rule that converts a string `a` to `{[key]: a}`, and adds the defaults in `others`. */
 function named(key: string, others: Mapping = {}): Rewrite {
   return (value) => (isMapping(value) ? { ...others, ...value } : { [key]: value, ...others })
-}
-
-function command(value: Value): Value {
-  return typeof value === 'string' ? splitShellWords(value).words : value
 }
 
 function toDevice(value: Value): Value {
@@ -125,10 +121,10 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toList, service, 'dns_search tmpfs label_file env_file build.cache_from build.no_cache_filter'),
   // An empty server typically comes from `${DNS:-}`.
   [`${service}dns`]: (value) => asTexts(value).filter((server) => server !== ''),
-  ...group(command, service, 'command entrypoint post_start.*.command pre_stop.*.command'),
+  ...group(splitCommand, service, 'command entrypoint post_start.*.command pre_stop.*.command'),
   ...group(toBoolean, service, 'post_start.*.privileged pre_stop.*.privileged'),
   ...group(toBoolean, `${service}pre_start.*.`, 'privileged per_replica'),
-  [`${service}pre_start.*.command`]: command,
+  [`${service}pre_start.*.command`]: splitCommand,
   [`${service}pre_start.*.environment`]: toVariables,
   ...group(keyed(null), service, 'networks models'),
   [`${service}depends_on`]: keyed(started),

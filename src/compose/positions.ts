@@ -1,3 +1,4 @@
+import { getOrInsert } from '../env/maps.js'
 import type { ErrorReason } from '../model/errors.js'
 import type { Path } from './tree.js'
 
@@ -8,20 +9,33 @@ export interface Position {
   readonly isMerged?: true
 }
 
-/** Records the file and line at which each value was written. */
+/** Records the file and line at which each value was written. It is a tree like the values, and shares its subtrees. */
 export class Positions {
-  readonly #positions: ReadonlyMap<string, Position>
+  #own: Position | undefined
+  #children: Map<string, Positions> | undefined
 
-  constructor(positions: ReadonlyMap<string, Position> = new Map()) {
-    this.#positions = positions
+  /** Merges sets of positions. Later ones take precedence. */
+  static merge(all: readonly Positions[]): Positions {
+    const [first] = all
+    if (first !== undefined && all.length === 1) return first
+    const merged = new Positions()
+    const children = new Map<string, Positions[]>()
+    for (const one of all) {
+      if (one.#own !== undefined) merged.#own = merged.#own ? { ...one.#own, isMerged: true } : one.#own
+      for (const [key, child] of one.#children ?? []) getOrInsert(children, key, () => []).push(child)
+    }
+    for (const [key, same] of children) (merged.#children ??= new Map()).set(key, Positions.merge(same))
+    return merged
   }
 
-  static key(path: Path): string {
-    return path.join('\0')
+  /** Records a position. Only the reader of a document may call this, before anything shares its positions. */
+  set(path: Path, position: Position | undefined): void {
+    this.#grow(path).#own = position
   }
 
   exactlyAt(path: Path): Position | undefined {
-    return this.#positions.get(Positions.key(path))
+    const node = this.#find(path)
+    return node && node.#own
   }
 
   /** Returns the position of the value, or else of its nearest ancestor that has one. */
@@ -38,21 +52,26 @@ export class Positions {
     return new ComposeError(text, path, this.at(path), reason)
   }
 
-  /** Merges two sets of positions. Those of `later` take precedence. */
-  with(later: Positions): Positions {
-    const all = new Map(this.#positions)
-    for (const [key, position] of later.#positions)
-      all.set(key, all.has(key) ? { ...position, isMerged: true } : position)
-    return new Positions(all)
-  }
-
   /** Returns the positions of the subtree at path `from`, as if that subtree had been moved to path `to`. */
   moved(from: Path, to: Path): Positions {
-    const start = Positions.key(from)
-    const moved = [...this.#positions]
-      .filter(([key]) => key === start || key.startsWith(`${start}\0`))
-      .map(([key, position]) => [Positions.key(to) + key.slice(start.length), position] as const)
-    return new Positions(new Map(moved))
+    const moved = new Positions()
+    const source = this.#find(from) ?? new Positions()
+    const target = moved.#grow(to)
+    target.#own = source.#own
+    target.#children = source.#children
+    return moved
+  }
+
+  #find(path: Path): Positions | undefined {
+    return path.reduce<Positions | undefined>((node, key) => node && node.#children?.get(key), this)
+  }
+
+  #grow(path: Path): Positions {
+    return path.reduce<Positions>(
+      (node, key) =>
+        getOrInsert((node.#children ??= new Map<string, Positions>()), key, () => new Positions()),
+      this,
+    )
   }
 }
 

@@ -71,12 +71,10 @@ export function withFullSecretNames(labels: Named<string> = {}, { secrets }: Com
 export function withoutUnused(model: ComposeModel): ComposeModel {
   const services = Object.values(model.services)
   const used = [...services.flatMap(references), ...listSecretsInLabels(model).map((key) => ['secrets', key])]
-  const keep = <T>(kind: Kind, resources: Named<T>): Named<T> =>
-    Object.fromEntries(
-      Object.entries(resources).filter(([key]) =>
-        used.some(([other, name]) => other === kind && name === key),
-      ),
-    )
+  const keep = <T>(kind: Kind, resources: Named<T>): Named<T> => {
+    const keys = new Set(used.filter(([other]) => other === kind).map(([, key]) => key))
+    return Object.fromEntries(Object.entries(resources).filter(([key]) => keys.has(key)))
+  }
   return {
     ...model,
     networks: keep('networks', model.networks),

@@ -1,6 +1,7 @@
 // Reads a Compose project that a client has sent to the API. The client has already resolved it with `docker compose
 // config`, because a manager can read neither the user's files nor the user's variables.
 import { limits } from '../model/limits.js'
+import { describeCutCommand, findCutCommands } from './commands.js'
 import { completeModel } from './complete.js'
 import { rewriteLayer, applyRules, type Layer } from './layer.js'
 import { longForms } from './long-forms.js'
@@ -43,6 +44,9 @@ export function readResolved(json: Value, stack: string): Project {
     applyRules,
     written,
   )
+  const [cut] = findCutCommands({ tree })
+  // The client has filled in the variables, so the command may hold a password.
+  if (cut !== undefined) throw new ComposeError(describeCutCommand(cut.operator), cut.path)
   const complete = completeModel(tree, stack)
   // Compose leaves out the services of inactive profiles, but not the optional dependencies on them.
   const optional = Object.values(complete.services)

@@ -1,4 +1,5 @@
 // Types and helpers for the content of a Compose file as an untyped tree, before it becomes a `ComposeModel`.
+import { groupBy } from '../env/group-by.js'
 import { ownValue } from '../env/own.js'
 
 /** The content of a YAML file, after aliases and merge keys are resolved. */
@@ -54,11 +55,17 @@ export function forMappings(change: (mapping: Mapping) => Value): Rewrite {
 }
 
 /** Returns `tree` without the value at the given path. */
-export function without(tree: Mapping, [key, ...rest]: Path): Mapping {
-  if (key === undefined || !Object.hasOwn(tree, key)) return tree
-  const { [key]: value, ...others } = tree
-  if (rest.length === 0) return others
-  return isMapping(value) ? { ...tree, [key]: without(value, rest) } : tree
+export const without = (tree: Mapping, path: Path): Mapping => withoutAll(tree, [path])
+
+/** Returns `tree` without the values at the given paths. It copies each mapping at most once. */
+export function withoutAll(tree: Mapping, paths: readonly Path[]): Mapping {
+  const pathsByKey = groupBy(paths, ([key]) => key)
+  const entries = Object.entries(tree).flatMap(([key, value]) => {
+    const inner = pathsByKey.get(key)?.map((path) => path.slice(1))
+    if (inner?.some(({ length }) => length === 0)) return []
+    return [[key, inner !== undefined && isMapping(value) ? withoutAll(value, inner) : value] as const]
+  })
+  return Object.fromEntries(entries)
 }
 
 /** Returns a scalar as a string, and undefined for mappings, lists and null. */

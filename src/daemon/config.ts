@@ -10,6 +10,7 @@ import { getDefaults, type Defaults, type Machine } from './daemon-name.js'
 import type { BrowserRules } from '../routes/http/browsers.js'
 import type { UiMode } from '../routes/ui/index.js'
 import { buildSpawnConfig, type SpawnConfig } from './spawn-settings.js'
+import { readTextFile } from '../client/user-file.js'
 
 /** The daemon's validated settings, with defaults filled in. */
 export interface DaemonConfig {
@@ -166,7 +167,7 @@ function mergeConfigFile(flags: RawOptions, usual: string | undefined): RawOptio
 
 function readOptionFile(path: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return readTextFile(path)
   } catch (error) {
     throw new OptionError(`cannot read ${path}: ${(error as Error).message}`)
   }

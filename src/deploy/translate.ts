@@ -4,6 +4,7 @@ import { Readable } from 'node:stream'
 import { getBody, DockerClient, DaemonError, toDaemonError } from '../client/client.js'
 import { imageShape, type ImageInspect } from '../client/responses.js'
 import { readResponse, type ApiTransport, type EngineResponse } from '../client/transport.js'
+import { Positions, withLocation } from '../compose/positions.js'
 import { objectPaths, withModelPath } from '../compose/refusals.js'
 import { readResolved } from '../compose/resolved.js'
 import type { Value } from '../compose/tree.js'
@@ -19,6 +20,7 @@ import type { Preparation } from './context.js'
 import { ManagerImages, type ImageUser } from './manager-images.js'
 import { prepareStack } from './prepare.js'
 import type { Wording } from './wording.js'
+import { decodeText } from '../model/text/decode.js'
 
 /** Asks the parent process, skepd, to make an API request or to pull an image, and returns the response. */
 type Ask = (question: TranslatorQuestion) => Promise<EngineResponse>
@@ -45,7 +47,8 @@ const noFiles: UserFiles = {
  */
 export async function translate(job: TranslationJob, ask: Ask): Promise<Translation> {
   const { isDeployer, logins, limits } = job
-  const project = readResolved((tryParseJson(job.model) ?? null) as Value, job.stack)
+  const sent = withLocation([], new Positions(), () => decodeText(job.model, 'the model'))
+  const project = readResolved((tryParseJson(sent) ?? null) as Value, job.stack)
   const api = new ManagerClient(transportOver(ask, limits))
   const findLogin = (image: string) => ownValue(logins, parseImageReference(image)?.domain ?? '')
   const user: ImageUser = {
@@ -72,7 +75,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
   }).catch((error: unknown) => {
     throw withModelPath(error, paths)
   })
-  const model = withoutSecrets(job.model)
+  const model = withoutSecrets(sent)
   const isKept = Buffer.byteLength(model) <= maxModelBytes
   if (!isKept) warnings.push(`the model exceeds ${maxModelBytes} bytes, so you cannot read it back`)
   return {
@@ -88,7 +91,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
  * Returns a valid model as JSON, without the contents of its secrets. It also drops the `x-` extensions, because they
  * may hold the YAML anchor from which a secret got its content.
  */
-function withoutSecrets(sent: Buffer): string {
+function withoutSecrets(sent: string): string {
   const model = tryParseJson(sent) as { readonly secrets?: Readonly<Record<string, object | null>> | null }
   const secrets = Object.entries(model.secrets ?? {}).map(
     ([key, file]) => [key, { ...file, content: undefined }] as const,

@@ -15,6 +15,39 @@ const mebibytes = 2 ** 20
 
 export const limits = {
   // Files, which `skep` reads.
+  fileBytes: {
+    input: 'A file that `skep` reads, and the Compose and env files of a project together',
+    max: 4 * mebibytes,
+    unit: 'bytes',
+  },
+  yamlTokens: {
+    input: 'A Compose file. A line has about nine: its key, its value, spaces and punctuation',
+    max: 500_000,
+    unit: 'YAML tokens',
+  },
+  projectFiles: {
+    input: 'The Compose files of a project. Each `include` and each YAML document counts',
+    max: 2000,
+    unit: 'files',
+  },
+  projectDepth: {
+    input: 'Nesting of YAML, of `include`, of `extends`, or of defaults in `${NAME:-…}`',
+    max: 64,
+    unit: 'levels',
+  },
+  projectServices: { input: 'A project', max: 2000, unit: 'services' },
+  projectValues: {
+    input:
+      'An expanded project. Each use of an alias, variable, env file, `extends` or `include` counts, and each port of a range',
+    max: 500_000,
+    unit: 'values',
+  },
+  projectText: { input: 'The text of those values', max: 16_000_000, unit: 'characters' },
+  projectSourceBytes: {
+    input: 'The secrets and configs of a project together',
+    max: 32 * mebibytes,
+    unit: 'bytes',
+  },
   shippedBytes: {
     input: 'A file or directory that [travels with a project](../deploy.md#files-of-the-project)',
     max: 8 * mebibytes,

@@ -5,39 +5,34 @@ import {
   isMap,
   isScalar,
   isSeq,
-  LineCounter,
-  parseAllDocuments,
   stringify,
   visit,
   type Alias,
   type Document,
+  type LineCounter,
   type Node,
   type Scalar,
   type YAMLMap,
 } from 'yaml'
 import type { Layer } from '../../compose/layer.js'
-import { ComposeError, Positions, type Position } from '../../compose/positions.js'
+import { ComposeError, Positions, withLocation, type Position } from '../../compose/positions.js'
+import { describeTooDeep, type ProjectSize } from '../../compose/size.js'
 import { isMapping, type Mapping, type Path, type Value } from '../../compose/tree.js'
-import { memoize } from '../../env/memoize.js'
+import { limits } from '../../model/limits.js'
+import { decodeText } from '../../model/text/decode.js'
+import { parseYaml } from './yaml.js'
 
 const sizeKeys = ['mem_limit', 'mem_reservation', 'memswap_limit', 'shm_size']
 
-/** Limits the size of a document after its aliases are expanded: ten lines of aliases can stand for a billion values. */
-const limits = { values: 200_000, characters: 2 ** 26 }
-
 type Warn = (text: string) => void
 
-/** Cached, because a command reads its project several times: for its name, for a service, and as a whole. */
-const parseYaml = memoize((text: string) => {
-  const lines = new LineCounter()
-  return { lines, documents: parseAllDocuments(text, { lineCounter: lines, schema: 'failsafe' }) }
-})
-
-/** Parses a Compose file's YAML documents. @throws {ComposeError} for invalid YAML, or a non-mapping. */
-export function parseDocuments(file: string, text: string, warn?: Warn): readonly Layer[] {
-  const { lines, documents } = parseYaml(text)
-  if (!Array.isArray(documents)) return []
-  return documents.map((document) => new DocumentReader(file, lines, document, warn).read())
+/**
+ * Parses a Compose file's YAML documents, and adds their values to `size`.
+ * @throws {ComposeError} for invalid YAML, a non-mapping, or a file beyond the limits.
+ */
+export function parseDocuments(file: string, text: string, size: ProjectSize, warn?: Warn): readonly Layer[] {
+  const { lines, documents } = parseYaml(text, file)
+  return documents.map((document) => new DocumentReader(file, lines, document, size, warn).read())
 }
 
 /** Writes YAML that parsers of version 1.1 read correctly too. They would take an unquoted `no` for false. */
@@ -47,33 +42,36 @@ class DocumentReader {
   readonly #file: string
   readonly #lines: LineCounter
   readonly #document: Document.Parsed
-  readonly #positions = new Map<string, Position>()
+  readonly #positions = new Positions()
   readonly #resets: Path[] = []
   /** The ancestors of the node being read. An alias to one of them would recurse forever. */
   readonly #open = new Set<Node>()
   readonly #targets: ReadonlyMap<Alias, Node | undefined>
-  /** How much of `limits` remains. Each value that is read counts against it. */
-  readonly #left = { ...limits }
+  readonly #size: ProjectSize
   readonly #warn: Warn | undefined
 
-  constructor(file: string, lines: LineCounter, document: Document.Parsed, warn: Warn | undefined) {
+  constructor(
+    file: string,
+    lines: LineCounter,
+    document: Document.Parsed,
+    size: ProjectSize,
+    warn: Warn | undefined,
+  ) {
     this.#file = file
     this.#lines = lines
     this.#document = document
     this.#targets = aliasTargets(document)
+    this.#size = size
     this.#warn = warn
   }
 
   read(): Layer {
     const [error] = this.#document.errors
-    if (error !== undefined) {
-      const [text = ''] = error.message.split(' at line ')
-      throw new ComposeError(text, [], this.#position(error.pos[0]))
-    }
+    if (error !== undefined) throw new ComposeError(error.message, [], this.#position(error.pos[0]))
     const { contents } = this.#document
     if (!isMap(contents)) throw new ComposeError('must be a mapping', [], this.#position(0))
     const tree = this.#mapping(contents, [])
-    return { tree, positions: new Positions(this.#positions), resets: this.#resets }
+    return { tree, positions: this.#positions, resets: this.#resets }
   }
 
   #position(offset: number): Position {
@@ -94,15 +92,20 @@ class DocumentReader {
         node,
         path,
       )
-    if (this.#left.values < 0 || this.#left.characters < 0)
-      throw this.#error('aliases make this file too large; nest fewer of them', node, path.slice(0, 1))
     return target
+  }
+
+  #count(values: number, characters: number, path: Path): void {
+    withLocation(path.slice(0, 3), this.#positions, () => this.#size.add(values, characters))
   }
 
   #scalar(node: Scalar, path: Path): Value {
     const { source = '', tag, type } = node
-    this.#left.characters -= source.length
-    if (tag === 'tag:yaml.org,2002:binary') return Buffer.from(source, 'base64').toString()
+    this.#count(0, source.length, path)
+    if (tag === 'tag:yaml.org,2002:binary')
+      return withLocation(path, this.#positions, () =>
+        decodeText(Buffer.from(source, 'base64'), 'this value'),
+      )
     if (tag === undefined ? type !== 'PLAIN' : !/:(int|float|bool|null)$/.test(tag)) return source
     const value = readPlainScalar(source)
     if (sizeKeys.includes(path.at(-1) ?? '') && /^\d+(\.0*|(\.\d*)?e\+?\d+)$/i.test(source)) {
@@ -119,7 +122,9 @@ class DocumentReader {
   #value(node: unknown, path: Path): Value {
     if (isScalar(node)) return this.#scalar(node, path)
     if (!isMap(node) && !isSeq(node)) return null
-    this.#left.values -= node.items.length
+    if (this.#open.size >= limits.projectDepth.max)
+      throw this.#error(describeTooDeep('YAML'), node, path.slice(0, 3))
+    this.#count(node.items.length, 0, path)
     this.#open.add(node)
     const value = isMap(node) ? this.#mapping(node, path) : this.#list(node.items, path)
     this.#open.delete(node)
@@ -143,7 +148,12 @@ class DocumentReader {
     // With `<<`, the mapping's own keys take precedence, and earlier merged mappings override later ones.
     const merged = named.filter(({ name }) => name === '<<').flatMap(({ value }) => this.#merged(value, path))
     const entries = new Map<string, Value>(merged.reverse().flatMap((mapping) => Object.entries(mapping)))
+    const names = new Set<string>()
     for (const { key, value, name } of named) {
+      // The library's own check takes quadratic time.
+      if (isScalar(key) && names.has(name)) throw this.#error('Map keys must be unique', key, [])
+      names.add(name)
+      this.#count(0, name.length, path)
       if (name === '<<') continue
       const inner = [...path, name]
       this.#note(key, inner)
@@ -158,18 +168,18 @@ class DocumentReader {
 
   #merged(value: unknown, path: Path): readonly Mapping[] {
     const node = this.#resolve(value, path)
-    this.#left.values -= isSeq(node) ? node.items.length : 0
+    this.#count(isSeq(node) ? node.items.length : 0, 0, path)
     return (isSeq(node) ? node.items : [node]).map((item) => {
       const merged = this.#value(this.#resolve(item, path), path)
       if (isMapping(merged)) return merged
-      throw new Positions(this.#positions).error('<< needs a mapping, or a list of mappings', path)
+      throw this.#positions.error('<< needs a mapping, or a list of mappings', path)
     })
   }
 
   /** Records the line of the value at `path`. */
   #note(node: unknown, path: Path): void {
     const range = (node as Node | null)?.range
-    if (range) this.#positions.set(Positions.key(path), this.#position(range[0]))
+    if (range) this.#positions.set(path, this.#position(range[0]))
   }
 }
 

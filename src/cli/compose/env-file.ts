@@ -1,13 +1,45 @@
+// Reads env files: `.env`, `--env-file`, `env_file` and `label_file`. Errors give the line, but never a part of a value.
 import { posix } from 'node:path'
-import { ComposeError } from '../../compose/positions.js'
-import { DirectoryError, type ReadFile } from '../../compose/project.js'
-import { ownValue } from '../../env/own.js'
 import type { Environment } from '../../compose/model.js'
-import { interpolate, type Lookup } from './interpolate.js'
+import { ComposeError, type Position } from '../../compose/positions.js'
+import { DirectoryError, type ReadFile } from '../../compose/project.js'
+import type { ProjectSize } from '../../compose/size.js'
+import { ownValue } from '../../env/own.js'
+import { errorText } from '../../model/errors.js'
+import { interpolate, type Lookup, type OnMissing } from './interpolate.js'
+import type { ProjectReader } from './reader.js'
 
 /** Returns a lookup for the variables in `environment`. */
 export function createLookup(environment: Readonly<Record<string, string | null>>): Lookup {
   return (name) => ownValue(environment, name) ?? undefined
+}
+
+/** Returns a lookup that adds each use of a variable to `size`. */
+export function countingLookup(lookup: Lookup, size: ProjectSize): Lookup {
+  return (name) => {
+    const value = lookup(name)
+    size.add(1, value?.length ?? 0)
+    return value
+  }
+}
+
+/** A variable that a value in an env file uses, although it is unset and has no default. */
+export interface UnsetVariable extends Position {
+  readonly name: string
+  /** Whether it is written `$A`, not `${A}`. */
+  readonly isBare: boolean
+  /** The variable whose value uses it. */
+  readonly key: string
+}
+
+/** What the env files of one list share. */
+export interface EnvScope {
+  /** Finds the variables from outside the files, which take precedence in interpolation. */
+  readonly lookup: Lookup
+  /** The variables of the earlier files. Parsing a file adds to them. */
+  readonly variables: Map<string, string>
+  readonly size: ProjectSize
+  readonly onUnset: (variable: UnsetVariable) => void
 }
 
 const escapes: Readonly<Record<string, string>> = {
@@ -20,61 +52,109 @@ const escapes: Readonly<Record<string, string>> = {
   b: '\b',
 }
 
+/** White space, or a comment. */
+const gapPattern = /^(?:\s+|#[^\r\n]*)/
 /** `KEY=value`, `KEY: value`, or `KEY` alone, with or without `export`. */
 const keyPattern = /^(?:export\s+)?([\w.[\]-]+)[^\S\n]*(?:([=:])[^\S\n]*|(?=\n|$))/
 /** A quoted value, which may span several lines. */
-const quotedPattern = /^(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')/s
+const quotedPattern = /^(?:"([^"\\]*(?:\\.[^"\\]*)*)"|'([^'\\]*(?:\\.[^'\\]*)*)')/s
+
+const noAssignment = 'cannot read this line: write NAME=VALUE, in a UTF-8 file'
 
 /**
- * Parses a `.env` file, and merges its variables over `earlier`. Unquoted and double-quoted values are interpolated,
- * first from `lookup`, then from the variables read so far. A name without a value gets its value from `lookup`.
- * @throws {Error} for a line that is not an assignment.
+ * Parses a `.env` file into the scope's variables. Unquoted and double-quoted values are interpolated, first from the
+ * scope's lookup, then from the variables read so far. A name without a value gets its value from the lookup.
+ * @throws {ComposeError} for a line that is not an assignment.
  */
-export function parseEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
-  const environment = new Map(Object.entries(earlier))
-  const variable: Lookup = (name) => lookup(name) ?? environment.get(name)
+export function parseEnvFile(file: string, text: string, scope: EnvScope): void {
+  const { lookup, variables, size, onUnset } = scope
+  const outer = countingLookup(lookup, size)
+  const any = countingLookup((name) => lookup(name) ?? variables.get(name), size)
   let rest = text.replaceAll('\r\n', '\n')
-  for (;;) {
-    rest = rest.replace(/^(?:\s+|#.*)+/, '')
-    if (rest === '') return Object.fromEntries(environment)
-    const [matched, key = '', assign] = keyPattern.exec(rest) ?? []
-    if (matched === undefined) throw new Error(`cannot read ${JSON.stringify(rest.split('\n', 1)[0])}`)
-    rest = rest.slice(matched.length)
-    if (assign === undefined) {
-      const value = lookup(key)
-      if (value !== undefined) environment.set(key, value)
-      continue
-    }
-    const { value, length } = readValue(rest, variable)
-    environment.set(key, value)
+  let line = 1
+  const skip = (length: number) => {
+    for (let at = 0; at < length; at++) if (rest[at] === '\n') line++
     rest = rest.slice(length)
+  }
+  const readAssignment = () => {
+    const [matched, key = '', assign] = keyPattern.exec(rest) ?? []
+    if (matched === undefined) throw new Error(noAssignment)
+    skip(matched.length)
+    const missing: OnMissing = (name, isBare) => onUnset({ file, line, name, isBare, key })
+    const { value, length } =
+      assign === undefined ? { value: outer(key), length: 0 } : readValue(rest, any, missing)
+    if (value !== undefined) variables.set(key, value)
+    size.add(1, 0)
+    skip(length)
+  }
+  try {
+    size.add(1, text.length)
+    while (rest.length > 0) {
+      const [gap] = gapPattern.exec(rest) ?? []
+      if (gap === undefined) readAssignment()
+      else skip(gap.length)
+    }
+  } catch (error) {
+    throw error instanceof ComposeError ? error : new ComposeError(errorText(error), [], { file, line })
   }
 }
 
-function readValue(text: string, lookup: Lookup): { readonly value: string; readonly length: number } {
+function readValue(
+  text: string,
+  lookup: Lookup,
+  missing: OnMissing,
+): { readonly value: string; readonly length: number } {
   const [quoted, double, single] = quotedPattern.exec(text) ?? []
   if (quoted === undefined) {
-    if (/^["']/.test(text)) throw new Error(`quote without an end: ${text.split('\n', 1)[0] ?? ''}`)
+    if (/^["']/.test(text)) throw new Error('quote without an end')
     const [line = ''] = text.split('\n', 1)
     const [value = ''] = line.split(' #', 1)
-    return { value: interpolate(value.trimEnd(), lookup), length: line.length }
+    return { value: interpolate(value.trimEnd(), lookup, missing), length: line.length }
   }
   if (double === undefined) return { value: (single ?? '').replaceAll("\\'", "'"), length: quoted.length }
   const unescaped = double.replace(/\\([abfnrtv"\\$])/g, (_, char: string) =>
     char === '$' ? '$$' : (escapes[char] ?? char),
   )
-  return { value: interpolate(unescaped, lookup), length: quoted.length }
+  return { value: interpolate(unescaped, lookup, missing), length: quoted.length }
 }
 
-/** Parses an env file with `format: raw`, in which everything after `=` is the literal value. */
-export function parseRawEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
-  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '' && !line.startsWith('#'))
-  const variables = new Map<string, string>()
-  for (const line of lines) {
-    const [name = '', value = lookup(name)] = line.split(/=(.*)/s)
+/**
+ * Parses an env file with `format: raw`, in which everything after `=` is the literal value.
+ * Behaviour: docker/cli pkg/kvfile.
+ * @throws {ComposeError} for an invalid name.
+ */
+export function parseRawEnvFile(file: string, text: string, { lookup, variables, size }: EnvScope): void {
+  const outer = countingLookup(lookup, size)
+  size.add(1, text.length)
+  for (const [index, written] of text.split(/\r?\n/).entries()) {
+    const line = written.trimStart()
+    if (line === '' || line.startsWith('#')) continue
+    const [name = '', value = outer(name)] = line.split(/=(.*)/s)
+    if (!/^[^\s\0]+$/.test(name)) throw new ComposeError(noAssignment, [], { file, line: index + 1 })
     if (value !== undefined) variables.set(name, value)
+    size.add(1, 0)
   }
-  return { ...earlier, ...Object.fromEntries(variables) }
+}
+
+/**
+ * Warns of an unset `${A}`, as Compose does.
+ * @throws {ComposeError} for an unset `$A`, which is usually a part of a password. So the error does not show its name.
+ */
+export function reportUnset(variable: UnsetVariable, warn: (text: string) => void): void {
+  const { file, name, isBare, key } = variable
+  if (!isBare) return warn(describeUnset(name, file))
+  throw new ComposeError(
+    'has a $ before a name that is not set, and Compose cuts both out of the value. ' +
+      'To keep the whole value, put it in single quotes, or write $$ for each $. ' +
+      'If a database already has the cut password, delete the $ and the letters, digits and _ after it. ' +
+      'For a variable that may be unset, write ${NAME}',
+    [key],
+    variable,
+  )
+}
+
+export function describeUnset(name: string, file: string): string {
+  return `variable ${name} is not set: ${file} gets an empty text in its place`
 }
 
 /** Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose ignores. */
@@ -87,21 +167,18 @@ export function listStandardEnvFiles(directory: string, readFile: ReadFile): rea
   }
 }
 
-/** Reads env files, and returns their variables merged with `outer`, which takes precedence. */
-export function loadEnvironment(
+/** Reads env files for interpolation, and returns their variables. Later files override earlier ones. */
+export function readEnvFiles(
   files: readonly string[],
-  outer: Environment,
-  readFile: ReadFile,
+  lookup: Lookup,
+  reader: ProjectReader,
+  onUnset: EnvScope['onUnset'] = () => undefined,
 ): Environment {
-  let variables: Environment = {}
+  const scope = { lookup, variables: new Map<string, string>(), size: reader.size, onUnset }
   for (const file of files) {
-    const content = readFile(file)
-    if (content === undefined) throw new ComposeError(`cannot find ${file}`)
-    try {
-      variables = parseEnvFile(content.toString('utf8'), createLookup(outer), variables)
-    } catch (error) {
-      throw new ComposeError(`${file}: ${(error as Error).message}`)
-    }
+    const text = reader.text(file)
+    if (text === undefined) throw new ComposeError(`cannot find ${file}`)
+    parseEnvFile(file, text, scope)
   }
-  return { ...variables, ...outer }
+  return Object.fromEntries(scope.variables)
 }

@@ -3,7 +3,14 @@ import type { Environment } from '../../compose/model.js'
 import { standardNames, type ReadFile } from '../../compose/project.js'
 import { readIfThere } from '../files.js'
 import { projectFlags } from './flags.js'
-import { loadEnvironment, listStandardEnvFiles } from './env-file.js'
+import {
+  createLookup,
+  listStandardEnvFiles,
+  readEnvFiles,
+  type EnvScope,
+  type UnsetVariable,
+} from './env-file.js'
+import { ProjectReader } from './reader.js'
 import { ComposeError } from '../../compose/positions.js'
 
 const overrideNames = [
@@ -42,7 +49,10 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
 
   // `COMPOSE_FILE` in this directory's `.env` may point to another directory. `loadProject` then reads the `.env` there
   // too.
-  const environment = projectEnvironment(start, { ...invocation, envFiles })
+  const unset: UnsetVariable[] = []
+  const environment = projectEnvironment(start, { ...invocation, envFiles }, (variable) =>
+    unset.push(variable),
+  )
   const filesFromEnv = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
   const named = filesFromFlags.length > 0 ? filesFromFlags : filesFromEnv.map(toAbsolute)
   for (const file of named) {
@@ -50,7 +60,7 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   }
 
   const files = named.length > 0 ? named : findStandardFiles(start, readFile)
-  return { files, namesFiles: named.length > 0, envFiles, environment, readFile, directory }
+  return { files, namesFiles: named.length > 0, envFiles, environment, unset, readFile, directory }
 }
 
 /**
@@ -75,8 +85,17 @@ export function locateHere(variables: Environment = {}): ProjectSource {
 }
 
 /** Loads the variables from the env files, by default `.env` in `directory`. Those of the shell take precedence. */
-export function projectEnvironment(directory: string, source: ProjectFiles) {
-  return loadEnvironment(chooseEnvFiles(directory, source), source.environment, source.readFile)
+export function projectEnvironment(
+  directory: string,
+  source: ProjectFiles,
+  onUnset?: EnvScope['onUnset'],
+): Environment {
+  const { environment, readFile } = source
+  const files = chooseEnvFiles(directory, source)
+  return {
+    ...readEnvFiles(files, createLookup(environment), new ProjectReader(readFile), onUnset),
+    ...environment,
+  }
 }
 
 export function chooseEnvFiles(directory: string, { envFiles, environment, readFile }: ProjectFiles) {
@@ -130,5 +149,10 @@ export interface ProjectSource {
   /** The keys of the services that the command names. Their profiles are active too. */
   readonly named?: readonly string[]
   readonly environment: Environment
+  /**
+   * What the env files in `environment` have missed. Only `loadProject` reports it, so that a command such as
+   * `skep logs` still finds the project's name.
+   */
+  readonly unset?: readonly UnsetVariable[]
   readonly readFile: ReadFile
 }

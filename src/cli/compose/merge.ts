@@ -1,4 +1,5 @@
 // Compose's rules for merging a later file, such as `compose.override.yaml`, over an earlier one.
+import { groupBy } from '../../env/group-by.js'
 import { mapValues, ownValue } from '../../env/own.js'
 import {
   asMapping,
@@ -71,10 +72,9 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
  * Behaviour: compose-go override/merge.go.
  */
 function mergeSubnets(earlier: readonly Value[], later: readonly Value[], path: Path): Value {
-  return later.map((item) => {
-    const same = earlier.find((existing) => asMapping(existing)['subnet'] === asMapping(item)['subnet'])
-    return merge(same ?? null, item, [...path, '*'])
-  })
+  const subnetOf = (item: Value) => asMapping(item)['subnet']
+  const known = groupBy(earlier, subnetOf)
+  return later.map((item) => merge(known.get(subnetOf(item))?.[0] ?? null, item, [...path, '*']))
 }
 
 /** False if both values are `logging` sections with different drivers. Their options must not be merged then. */

@@ -1,13 +1,16 @@
 // Finds the name of a project. Commands such as `skep ps` need nothing else, so this file must not import the Compose
 // loader (`load.ts`), which would slow down their start.
 import { posix } from 'node:path'
+import type { Layer } from '../../compose/layer.js'
 import type { Environment } from '../../compose/model.js'
 import { withLocation } from '../../compose/positions.js'
+import { ProjectSize } from '../../compose/size.js'
 import { asText } from '../../compose/tree.js'
 import { parseDocuments } from './document.js'
-import { createLookup } from './env-file.js'
+import { countingLookup, createLookup } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { projectEnvironment, type ProjectFiles } from './locate.js'
+import { ProjectReader } from './reader.js'
 
 export const getProjectDirectory = ({ directory, files }: ProjectFiles) =>
   directory ?? posix.dirname(files[0] ?? '')
@@ -22,22 +25,29 @@ export function resolveProjectName(source: ProjectFiles): string {
     .replace(/^[_-]+/, '')
 }
 
-export const parseLayers = ({ files, readFile }: ProjectFiles) =>
-  files.flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
+/** Parses the project's files whose text is wanted, as they are written. It skips the others, because YAML is slow. */
+export function parseLayers(
+  isWanted: (text: string) => boolean,
+  { files, readFile }: ProjectFiles,
+): readonly Layer[] {
+  const reader = new ProjectReader(readFile)
+  return files.flatMap((file) => {
+    const text = reader.text(file) ?? ''
+    return isWanted(text) ? parseDocuments(file, text, reader.size) : []
+  })
+}
 
 /**
  * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
  * because other values can refer to it through interpolation.
  */
 function writtenName(source: ProjectFiles, environment: Environment): string | undefined {
-  // Parsing YAML is slow, so skip the files that do not contain the word `name`.
-  const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
   const { tree, positions } =
-    parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}
+    parseLayers((text) => /\bname\b/.test(text), source).findLast((layer) => asText(layer.tree['name'])) ?? {}
   return (
     positions &&
     withLocation(['name'], positions, () =>
-      interpolate(asText(tree?.['name']) ?? '', createLookup(environment)),
+      interpolate(asText(tree?.['name']) ?? '', countingLookup(createLookup(environment), new ProjectSize())),
     )
   )
 }

@@ -1,8 +1,17 @@
 import { ownValue } from '../../env/own.js'
+import { findCutCommands } from '../../compose/commands.js'
 import { completeModel } from '../../compose/complete.js'
 import type { Project, ProjectInputs } from '../../compose/project.js'
-import { createLookup, parseEnvFile, parseRawEnvFile } from './env-file.js'
-import { loadFiles } from './load.js'
+import {
+  createLookup,
+  parseEnvFile,
+  parseRawEnvFile,
+  readEnvFiles,
+  reportUnset,
+  type EnvScope,
+} from './env-file.js'
+import type { Lookup } from './interpolate.js'
+import { loadFiles, type LoadContext } from './load.js'
 import {
   chooseEnvFiles,
   isTrue,
@@ -17,6 +26,7 @@ import { ComposeError, withLocation } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
 import { getValueAt, type Value } from '../../compose/tree.js'
 import { getProjectDirectory, parseLayers, resolveProjectName } from './project-name.js'
+import { ProjectReader } from './reader.js'
 
 /**
  * Reads a project as Docker Compose does.
@@ -25,24 +35,23 @@ import { getProjectDirectory, parseLayers, resolveProjectName } from './project-
 export function loadProject(source: ProjectSource): Project & { readonly inputs: ProjectInputs } {
   const { files, readFile } = source
   const warnings = new Set<string>()
+  const warn = (text: string) => void warnings.add(text)
+  const onUnset: EnvScope['onUnset'] = (variable) => reportUnset(variable, warn)
+  source.unset?.forEach(onUnset)
   const directory = getProjectDirectory(source)
-  const variables = projectEnvironment(directory, source)
+  const variables = projectEnvironment(directory, source, onUnset)
   const name = source.name ?? resolveProjectName(source)
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const profilesFromEnv = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((profile) => profile.trim())
   const chosenProfiles = source.profiles.length > 0 ? source.profiles : profilesFromEnv
 
-  const warn = (text: string) => void warnings.add(text)
+  const context = startLoading(source, environment, warn)
+  const { reader, lookup, cutCommands } = context
+  const { tree, positions } = loadFiles(files, context)
   // Collects every word of the files, to tell later which variables of an env file the project may use.
   const words = new Set<string>()
-  const readAndScan = (path: string) => {
-    const content = readFile(path)
-    for (const [word] of content?.toString().matchAll(/\w+/g) ?? []) words.add(word)
-    return content
-  }
-  const context = { readFile: readAndScan, environment, directory, including: [], warn }
-  const { tree, positions } = loadFiles(files, context)
+  for (const text of reader.texts) for (const [word] of text.matchAll(/\w+/g)) words.add(word)
   const complete = completeModel(tree, name)
 
   // Naming a service on the command line activates its profiles.
@@ -51,24 +60,27 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
     profiles.push(...(ownValue(complete.services, key)?.profiles ?? []))
   }
 
-  const readText = (file: string) => readFile(file)?.toString('utf8')
   const active = new Map<string, ServiceModel>()
   const inactive = new Map<string, ServiceModel>()
   for (const [key, service] of Object.entries(complete.services)) {
     if (hasProfile(service, profiles)) {
       const path = ['services', key, 'env_file']
-      const loaded = withLocation(path, positions, () => readServiceFiles(service, environment, readText))
+      const loaded = withLocation(path, positions, () => readServiceFiles(service, lookup, reader, onUnset))
       active.set(key, loaded)
     } else {
       inactive.set(key, service)
     }
+  }
+  for (const { path, command } of findCutCommands({ tree })) {
+    const refusal = cutCommands.get(command)
+    if (refusal !== undefined && active.has(path[1] ?? '')) throw refusal
   }
   const model = { ...complete, services: Object.fromEntries(active) }
   checkReferences(model, complete.services, positions)
 
   const hasExplicitName = source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name']
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
-    const fileVariables = parseEnvFile(readText(path) ?? '', createLookup(variables))
+    const fileVariables = readEnvFiles([path], createLookup(variables), new ProjectReader(readFile))
     return { path, variables: Object.keys(fileVariables).filter((name) => words.has(name)) }
   })
   const namesFiles = source.namesFiles ?? true
@@ -81,6 +93,21 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
     environment,
     warnings: [...warnings],
     inactive: Object.fromEntries(inactive),
+  }
+}
+
+function startLoading(
+  source: ProjectFiles,
+  environment: Environment,
+  warn: LoadContext['warn'],
+): LoadContext {
+  return {
+    reader: new ProjectReader(source.readFile),
+    lookup: createLookup(environment),
+    directory: getProjectDirectory(source),
+    including: [],
+    cutCommands: new Map(),
+    warn,
   }
 }
 
@@ -112,17 +139,17 @@ export function findDeclaration(
   section: 'services' | 'volumes',
   key: string,
 ): Value | undefined {
-  const { files, readFile } = source
   try {
-    const directory = getProjectDirectory(source)
-    const variables = projectEnvironment(directory, source)
+    const variables = projectEnvironment(getProjectDirectory(source), source)
     const environment = { ...variables, COMPOSE_PROJECT_NAME: resolveProjectName(source) }
-    const { tree } = loadFiles(files, { readFile, environment, directory, including: [], warn: () => {} })
+    const { tree } = loadFiles(
+      source.files,
+      startLoading(source, environment, () => {}),
+    )
     return getValueAt(tree, [section, key])
   } catch (error) {
     if (!(error instanceof ComposeError)) throw error
-    const mentioningKey = files.filter((file) => readFile(file)?.includes(key))
-    const layers = parseLayers({ ...source, files: mentioningKey })
+    const layers = parseLayers((text) => text.includes(key), source)
     const declarations = layers.map(({ tree }) => getValueAt(tree, [section, key]))
     return declarations.findLast((value) => value !== undefined)
   }
@@ -135,40 +162,42 @@ function hasProfile({ profiles = [] }: ServiceModel, chosen: readonly string[]):
 
 /**
  * Loads a service's `env_file` and `label_file`. The service's own `environment` and `labels` take precedence.
- * @param read returns the text of a file, or undefined if it does not exist.
  * @throws {Error} if a required file is missing.
  */
 function readServiceFiles(
   service: ServiceModel,
-  environment: Environment,
-  read: (path: string) => string | undefined,
+  lookUpInProject: Lookup,
+  reader: ProjectReader,
+  onUnset: EnvScope['onUnset'],
 ): ServiceModel {
   const { env_file: envFiles = [], label_file: labelFiles = [], ...others } = service
   const { environment: ownVariables = {}, labels: ownLabels = {} } = service
   const readRequired = (path: string): string => {
-    const text = read(path)
+    const text = reader.text(path)
     if (text === undefined) throw new Error(`cannot find ${path}`)
     return text
   }
-  const lookUpInProject = createLookup(environment)
+  const startScope = (lookup: Lookup): EnvScope => ({
+    lookup,
+    variables: new Map(),
+    size: reader.size,
+    onUnset,
+  })
+
   const lookUpInService = createLookup(ownVariables)
-  const lookup = (name: string) => lookUpInProject(name) ?? lookUpInService(name)
-
-  let variables: Environment = {}
+  const environment = startScope((name) => lookUpInProject(name) ?? lookUpInService(name))
   for (const { path, format, required } of envFiles) {
-    if (!required && read(path) === undefined) continue
+    if (!required && reader.text(path) === undefined) continue
     const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
-    variables = parse(readRequired(path), lookup, variables)
+    parse(path, readRequired(path), environment)
   }
 
-  let labels: Environment = {}
-  for (const path of labelFiles) {
-    labels = parseEnvFile(readRequired(path), () => undefined, labels)
-  }
+  const labels = startScope(() => undefined)
+  for (const path of labelFiles) parseEnvFile(path, readRequired(path), labels)
 
   return {
     ...others,
-    environment: { ...variables, ...ownVariables },
-    labels: { ...labels, ...ownLabels },
+    environment: { ...Object.fromEntries(environment.variables), ...ownVariables },
+    labels: { ...Object.fromEntries(labels.variables), ...ownLabels },
   }
 }

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { Command, type CommandUnknownOpts, InvalidArgumentError } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { hasContext } from '../../client/contexts.js'
@@ -26,6 +25,7 @@ import type { TargetAccess } from './rebuild.js'
 import { removeHost } from './remove.js'
 import { isDestination } from './ssh-host.js'
 import { upgradeHosts, upgradeImages } from './upgrade.js'
+import { readTextFile } from '../../client/user-file.js'
 
 const defaultContext = 'skep'
 
@@ -171,7 +171,7 @@ function readRestoreFiles(
   if (flags.host !== undefined) throw new Error('--restore joins no running swarm: leave out --host')
   // The JSON of the plan would contain the backup key.
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
-  const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
+  const credentials = flags.credentials === undefined ? '' : readTextFile(flags.credentials)
   // Called only to validate the URL and the credentials.
   toEnvironment({ url, credentials })
   const context = flags.context ?? chooseContext(process.env) ?? defaultContext

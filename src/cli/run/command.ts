@@ -1,6 +1,7 @@
 import { relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating } from '../../client/daemon-client.js'
+import { describeCutCommand } from '../../compose/commands.js'
 import { splitShellWords } from '../../compose/shell-words.js'
 import { escapedVariable } from '../../compose/stack/adapt/templates.js'
 import { asText } from '../../compose/tree.js'
@@ -120,8 +121,14 @@ function toContainerOverrides({ env, user, workdir, entrypoint }: ContainerFlags
 
   // As in Docker, `--entrypoint ''` clears the image's entrypoint.
   if (entrypoint === '') overrides.Command = ['']
-  else if (entrypoint !== undefined) overrides.Command = [...splitShellWords(entrypoint).words]
+  else if (entrypoint !== undefined) overrides.Command = splitEntrypoint(entrypoint)
   return overrides
+}
+
+function splitEntrypoint(text: string): string[] {
+  const { words, operator } = splitShellWords(text)
+  if (words === undefined) throw new Error(`--entrypoint ${describeCutCommand(operator, text)}`)
+  return [...words]
 }
 
 /**

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { loadAll } from '../../env/loader.js'
 import { errorText } from '../../model/errors.js'
@@ -7,6 +6,7 @@ import type { CliFeature } from '../feature.js'
 import { formatOption, parseMemorySize, nonEmpty, collectRepeated, wholeNumber } from '../flags.js'
 import { parseChaos } from './chaos.js'
 import type { SimOptions } from './run.js'
+import { readTextFile } from '../../client/user-file.js'
 
 export const newSimCommand = (features: readonly CliFeature[]) =>
   new Command('sim')
@@ -67,7 +67,7 @@ function readChaos(path: string | undefined, names: readonly string[]): SimOptio
   if (path === undefined) return []
   if (path === '-') return 'stdin'
   try {
-    return parseChaos(readFileSync(path, 'utf8'), names)
+    return parseChaos(readTextFile(path), names)
   } catch (error) {
     throw new Error(`cannot use the chaos file ${path}: ${errorText(error)}`, { cause: error })
   }

@@ -11,6 +11,7 @@ import { toDependencies, toPreStartDependencies } from './dependencies.js'
 import { undefinedIfEmpty, omitUndefined } from './present.js'
 import type { PortOwners } from './report.js'
 import { toServiceSpec } from './service.js'
+import { formatLimit, limits } from '../../model/limits.js'
 
 /** The objects of a stack. It omits `external` objects, which already exist. */
 export interface Stack {
@@ -43,10 +44,18 @@ export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwn
     if (image === undefined) throw positions.error('must be set', ['services', key, 'image'])
   }
 
+  let sourceBytes = 0
   const convertSources = (kind: 'configs' | 'secrets') =>
-    listNonExternal(model[kind]).map(([key, source]) =>
-      withLocation([kind, key], positions, () => toSourceSpec(source, model, readFile)),
-    )
+    listNonExternal(model[kind]).map(([key, source]) => {
+      const spec = withLocation([kind, key], positions, () => toSourceSpec(source, model, readFile))
+      sourceBytes += Buffer.byteLength(spec.Data ?? '', 'base64')
+      if (sourceBytes <= limits.projectSourceBytes.max) return spec
+      const limit = formatLimit(limits.projectSourceBytes)
+      throw positions.error(
+        `the secrets and configs exceed the limit of ${limit}: keep large files in an image`,
+        [kind, key],
+      )
+    })
   const networks = listNonExternal(model.networks).map(([, network]) => toNetworkSpec(network, model))
   const configs = convertSources('configs')
   const secrets = convertSources('secrets')

@@ -64,13 +64,21 @@ const needlessRefusals: readonly RegExp[] = [
 ]
 
 /** Skep's refusals of values that Compose drops, rounds or guesses. */
-const ownRefusals = /invalid (number|mode) \d+\.\d/
+const ownRefusals: readonly RegExp[] = [
+  /invalid (number|mode) \d+\.\d/,
+  // Compose cuts the command at the operator.
+  /command: has (&&|>), but no shell runs it/,
+  // Compose cuts `$name` out of the value. Only an env file counts, because Skep accepts that in a Compose file.
+  /\.env:\d+: [\w.]+: has a \$ before a name that is not set/,
+]
 
 /** Lists how Skep reads a project differently from Compose, without telling the user. */
 export function silentDifferences(files: ProjectFiles, theirs: Reading): readonly string[] {
   const ours = readWithSkep(files)
   if ('refusal' in ours)
-    return 'refusal' in theirs || ownRefusals.test(ours.refusal) ? [] : [`only Skep refuses: ${ours.refusal}`]
+    return 'refusal' in theirs || ownRefusals.some((one) => one.test(ours.refusal))
+      ? []
+      : [`only Skep refuses: ${ours.refusal}`]
   if (ours.warnings?.some((text) => text.includes('unlike Compose'))) return []
   if ('model' in theirs) return differences(ours.model, theirs.model)
   return needlessRefusals.some((one) => one.test(theirs.refusal))

@@ -1,5 +1,5 @@
 import type { ComposeModel } from '../../model.js'
-import { ComposeError, Positions, type Position } from '../../positions.js'
+import { ComposeError, type Positions, type Position } from '../../positions.js'
 import { checkKeys } from '../keys.js'
 import type { Project } from '../../project.js'
 import type { Adaptation, KeyReport, PortOwners, KeyRefusal } from '../report.js'
@@ -102,11 +102,11 @@ export function adaptToSwarm(
 function throwRefusals([first, ...others]: readonly KeyRefusal[], positions: Positions): void {
   if (first === undefined) return
   const lines = [first.text]
-  const seen = new Set([Positions.key(first.path)])
+  const seen = new Set([first.path.join('\0')])
   for (const { path, text } of others) {
     // A step can fail on a key that `checkKeys` has refused already, and with a better reason.
-    if (seen.has(Positions.key(path))) continue
-    seen.add(Positions.key(path))
+    if (seen.has(path.join('\0'))) continue
+    seen.add(path.join('\0'))
     lines.push(positions.error(text, path).message)
   }
   throw positions.error(lines.join('\n'), first.path)

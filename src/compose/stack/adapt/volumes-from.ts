@@ -2,6 +2,8 @@ import type { MountModel, VolumeModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 import { volumesFromLabel } from '../../../model/stacks/container-names.js'
 import { toServiceName } from './swarm-names.js'
+import { getOrInsert } from '../../../env/maps.js'
+import { ProjectSize } from '../../size.js'
 
 /** Replaces `volumes_from` with the other service's mounts. Anonymous volumes get a name so that they can be shared. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
@@ -18,12 +20,16 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     volumes[source] = { name: `${model.name}_${source}` }
     return { ...mount, source }
   }
+  const known = new Map<string, readonly MountModel[]>()
+  const size = new ProjectSize()
   // This recursion terminates, because `checkReferences` has already rejected `volumes_from` cycles.
-  const listMounts = (key: string): readonly MountModel[] => {
+  const listMounts = (key: string): readonly MountModel[] => getOrInsert(known, key, () => collectMounts(key))
+  const collectMounts = (key: string): readonly MountModel[] => {
     const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
     const inherited = from.flatMap((text) => {
       const [sourceService = '', access] = text.split(':')
       const mounts = listMounts(sourceService).filter(({ type }) => type !== 'tmpfs')
+      for (const { type, source = '', target } of mounts) size.addValue({ type, source, target })
       if (mounts.length === 0)
         report.refuse(
           ['services', key, 'volumes_from'],

@@ -1,12 +1,13 @@
 // The flags that describe a backup target: the bucket, server or directory where restic stores the swarm's backups.
 
-import { readFileSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { Option } from 'commander'
 import { call } from '../../../routes/call.js'
 import { ensureKeyFile, readKeyFile } from '../../../cli/key-file.js'
 import { DaemonError, type DaemonClient } from '../../../client/daemon-client.js'
 import { defaultResticImage } from '../../../model/backups/backups.js'
 import { pinImage } from '../../../cli/deploy/pin-image.js'
+import { readTextFile } from '../../../client/user-file.js'
 
 export const credentialsOption = () =>
   new Option(
@@ -23,7 +24,7 @@ interface TargetFlags {
 
 /** Builds a backup target from the command's flags, in the API's form and without its key. */
 export async function readTarget(client: DaemonClient, url: string, flags: TargetFlags) {
-  const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
+  const credentials = flags.credentials === undefined ? '' : readTextFile(flags.credentials)
   return { url, credentials, image: await pinImage(client, flags.image || defaultResticImage) }
 }
 

@@ -8,6 +8,7 @@ import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { Shape } from '../../../model/validation/shape.js'
 import type { RegistryCredentials, RegistryLogin } from './credentials.js'
+import { decodeText } from '../../../model/text/decode.js'
 
 /** The timeout is long, because the credential helpers of cloud providers make network requests. */
 const timeoutMs = 30_000
@@ -72,7 +73,7 @@ export class DockerConfigCredentials implements RegistryCredentials {
   async #read(): Promise<DockerConfig> {
     let text: string
     try {
-      text = await readFile(this.#path, 'utf8')
+      text = decodeText(await readFile(this.#path), this.#path)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
       throw new Error(`the logins of this node cannot be read: ${errorText(error)}`, { cause: error })

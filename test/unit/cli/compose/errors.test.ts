@@ -34,7 +34,7 @@ const wrong: readonly (readonly [what: string, text: string, message: string])[]
   [
     'a dollar sign that is not escaped',
     `${service}    user: "5\${"`,
-    '/app/compose.yaml:4: services.web.user: invalid use of $ in "5${"; write $$ for a dollar sign',
+    '/app/compose.yaml:4: services.web.user: invalid use of $; write $$ for a dollar sign',
   ],
   [
     'a port that is none',
@@ -178,21 +178,6 @@ test('a variable that is not set is empty, with a warning', () => {
   assert.deepEqual(warnings, ['variable WHO is not set: /app/compose.yaml gets an empty text in its place'])
 })
 
-test('a command ends at the first shell operator, with a warning', () => {
-  // The expected words come from Compose 2.40.
-  const commands: readonly (readonly [text: string, words: readonly string[], isCut: boolean])[] = [
-    ['bundle install && rails s', ['bundle', 'install'], true],
-    ['x a; y', ['x', 'a'], true],
-    ['x a 2>/dev/null', ['x', 'a'], true],
-    ['x a\\;b "c;d" `a b` $$(c d)', ['x', 'a;b', 'c;d', '`a b`', '$(c d)'], false],
-  ]
-  for (const [text, words, isCut] of commands) {
-    const { model, warnings } = load({ '/app/compose.yaml': `${service}    command: '${text}'` })
-    assert.deepEqual(model.services['web']?.command, words)
-    assert.equal(/compose.yaml:4: services.web.command: ends before/.test(warnings.join()), isCut)
-  }
-})
-
 test('a missing file is reported, and so is a wrong project name, with its line', () => {
   assert.throws(() => load({}), { message: 'cannot find /app/compose.yaml' })
   assert.throws(() => load({ '/app/compose.yaml': `${service}name: \${N:?}` }), {
@@ -200,14 +185,7 @@ test('a missing file is reported, and so is a wrong project name, with its line'
   })
   const include = `${service}include: [{ path: b.yaml, env_file: b.env }]`
   assert.throws(() => load({ '/app/compose.yaml': include }), /cannot find \/app\/b.env/)
-  assert.throws(() => load({ '/app/compose.yaml': include, '/app/b.env': '?' }), /b.env: cannot read/)
-})
-
-test('a warning names a cut entrypoint, and a list is never cut', () => {
-  const { warnings } = load({ '/app/compose.yaml': `${service}    entrypoint: a | b\n    command: [a, '|']` })
-  assert.deepEqual(warnings, [
-    '/app/compose.yaml:4: services.web.entrypoint: ends before the first |, as in Compose. Quote that character, or run the command with sh -c',
-  ])
+  assert.throws(() => load({ '/app/compose.yaml': include, '/app/b.env': '?' }), /b.env:1: cannot read/)
 })
 
 test('an error in an extended service names its own line, not that of a service with a similar name', () => {

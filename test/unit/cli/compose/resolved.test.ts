@@ -16,6 +16,7 @@ import {
 import { differences } from './differences.js'
 import { readProjectFile } from './project-files.js'
 import { projectOfFiles as load, projectOfText, stackOf, type Files } from './stack-of.js'
+import { ProjectSize } from '../../../../src/compose/size.js'
 
 for (const one of cases) {
   test(`${one.name} is resolved as Docker Compose does`, () => {
@@ -126,7 +127,7 @@ test("an env file sees the project's variables before those of the service", () 
 })
 
 test('YAML has octal numbers, merges and resets, and a file may be empty', () => {
-  const trees = (text: string) => parseDocuments('a.yaml', text).map(({ tree }) => tree)
+  const trees = (text: string) => parseDocuments('a.yaml', text, new ProjectSize()).map(({ tree }) => tree)
   assert.deepEqual(trees('a: [010, 10, 1010, 010x, true, ~]'), [{ a: [8, 10, 1010, '010x', true, null] }])
   assert.deepEqual(trees('a: [x, !reset y]\nb: { c }'), [{ a: ['x'], b: { c: null } }])
   assert.deepEqual(trees('<<: [{ a: 1, b: 1, c: 1 }, { a: 2, d: 2 }]\nb: 3\nc: !reset'), [
@@ -203,7 +204,7 @@ test('alias bombs are refused', () => {
     bomb('{}', (list) => `{ <<: ${list} }`),
     bomb('a'.repeat(1e5), String, 5),
   ])
-    assert.throws(() => projectOfText(text + service), /aliases make this file too large/)
+    assert.throws(() => projectOfText(text + service), /the project expands beyond the limit of/)
 })
 
 test('names that every object inherits are like any other', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createLookup, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
-import { interpolate } from '../../../../src/cli/compose/interpolate.js'
+import * as envFile from '../../../../src/cli/compose/env-file.js'
+import { interpolate, type Lookup } from '../../../../src/cli/compose/interpolate.js'
 import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
 import { parsePort } from '../../../../src/compose/ports.js'
 import { toBoolean, toNumber } from '../../../../src/compose/scalars.js'
@@ -9,8 +9,19 @@ import { splitShellWords } from '../../../../src/compose/shell-words.js'
 import { asTexts, without, type Mapping } from '../../../../src/compose/tree.js'
 import { parseVolume } from '../../../../src/compose/volumes.js'
 import type { Environment } from '../../../../src/compose/model.js'
+import { ProjectSize } from '../../../../src/compose/size.js'
 
-const lookup = createLookup({ SET: 'outer', EMPTY: '' })
+const lookup = envFile.createLookup({ SET: 'outer', EMPTY: '' })
+
+const withScope =
+  (parse: typeof envFile.parseEnvFile) =>
+  (text: string, outer: Lookup, earlier: Environment = {}): Environment => {
+    const variables = new Map(Object.entries(earlier))
+    parse('a.env', text, { lookup: outer, variables, size: new ProjectSize(), onUnset: () => undefined })
+    return Object.fromEntries(variables)
+  }
+const parseEnvFile = withScope(envFile.parseEnvFile)
+const parseRawEnvFile = withScope(envFile.parseRawEnvFile)
 
 test('a name without a value in an env file gets the outer value, if there is one', () => {
   for (const parse of [parseEnvFile, parseRawEnvFile])
@@ -25,8 +36,10 @@ C='$A\'\n'
 D=#`
   assert.deepEqual(parseEnvFile(text, lookup), { A: 'a b', B: 'a b\t$A"\nouter', C: "$A'\\n", D: '#' })
   assert.deepEqual(parseRawEnvFile('A="$SET" # =\n \n', lookup), { A: '"$SET" # =' })
-  assert.throws(() => parseEnvFile('A="open\nB=1', lookup), { message: 'quote without an end: "open' })
-  assert.throws(() => parseEnvFile('A B=1\nC=2', lookup), { message: 'cannot read "A B=1"' })
+  assert.throws(() => parseEnvFile('A="open\nB=1', lookup), { message: 'a.env:1: quote without an end' })
+  assert.throws(() => parseEnvFile('C="2\n"\nA B=1', lookup), {
+    message: /^a.env:3: cannot read this line: write NAME=VALUE\D*8 file$/,
+  })
 })
 
 test('a colon makes an empty variable count as unset', () => {
@@ -73,8 +86,8 @@ test('a command is split as a shell would split it', () => {
     words: ['a b', '', 'c"d', '$(e f)'],
   })
   assert.deepEqual(
-    ['a 2>b', 'a x2>b', 'a 2|b', 'a >b'].map((text) => splitShellWords(text).words),
-    [['a'], ['a', 'x2'], ['a', '2'], ['a']],
+    ['a 2>b', 'a;b', 'a || b', 'a <b', 'a &'].map((text) => splitShellWords(text).operator),
+    ['>', ';', '||', '<', '&'],
   )
   assert.throws(() => splitShellWords("a 'b"), /quote without an end/)
 })
@@ -121,7 +134,9 @@ test('an env file may have spaces, comments and escapes in many places', () => {
     ['A="\\\\n\\n\\q$$"', { A: '\\n\n\\q$' }],
   ]
   for (const [text, variables] of files) assert.deepEqual(parseEnvFile(text, lookup), variables, text)
-  assert.deepEqual(parseRawEnvFile('# A=1\nB=2#\n=3', lookup), { B: '2#', '': '3' })
+  assert.deepEqual(parseRawEnvFile('# A=1\n  # C=3\n B=2# ', lookup), { B: '2# ' })
+  for (const text of ['\n=3', '\nA B=3'])
+    assert.throws(() => parseRawEnvFile(text, lookup), /^Error: a.env:2: cannot read this line/)
 })
 
 test('an unset variable without a default is reported, and a set one is not', () => {
@@ -149,7 +164,8 @@ test('a short volume has only the options that it names', () => {
 
 test('a command may end with a word, an operator or an escaped quote', () => {
   assert.deepEqual(splitShellWords('a "b c"'), { words: ['a', 'b c'] })
-  assert.deepEqual(splitShellWords('a\\" "b"|c'), { words: ['a"', 'b'], operator: '|' })
+  assert.deepEqual(splitShellWords('a\\" "b"|c'), { operator: '|' })
+  assert.deepEqual(splitShellWords('a\\" "b"'), { words: ['a"', 'b'] })
 })
 
 test('a later item replaces an earlier one only if both mean the same thing', () => {

@@ -1,0 +1,62 @@
+// A command that is written as one string runs without a shell. Compose silently drops a shell operator in it, and all
+// that follows. Skep refuses such a command.
+import { tryOr } from '../env/expected-errors.js'
+import { commandLine } from '../model/text/shell.js'
+import type { Layer } from './layer.js'
+import type { ComposeError } from './positions.js'
+import { splitShellWords } from './shell-words.js'
+import { asMapping, asText, getMappingAt, isList, type Path, type Value } from './tree.js'
+
+export interface CutCommand {
+  readonly path: Path
+  readonly command: string
+  readonly operator: string
+}
+
+/** Returns the words of a command. One with a shell operator stays a string, because a later file may replace it. */
+export function splitCommand(value: Value): Value {
+  return typeof value === 'string' ? (splitShellWords(value).words ?? value) : value
+}
+
+/** Lists the commands, entrypoints and hooks that `splitCommand` has left as strings. */
+export function findCutCommands({ tree }: Pick<Layer, 'tree'>): readonly CutCommand[] {
+  const found: CutCommand[] = []
+  const add = (command: Value | undefined, ...path: Path) => {
+    if (typeof command !== 'string') return
+    const { operator = '' } = splitShellWords(command)
+    found.push({ path: ['services', ...path], command, operator })
+  }
+  for (const [name, value] of Object.entries(getMappingAt(tree, 'services'))) {
+    const service = asMapping(value)
+    for (const key of ['command', 'entrypoint']) add(service[key], name, key)
+    for (const key of ['pre_start', 'post_start', 'pre_stop']) {
+      const hooks = service[key]
+      for (const [index, hook] of isList(hooks) ? hooks.entries() : [])
+        add(asMapping(hook)['command'], name, key, String(index), 'command')
+    }
+  }
+  return found
+}
+
+/** @param written the layer before interpolation. The error quotes only that, because a variable may hold a password. */
+export function refuseCutCommand({ path }: CutCommand, written: Layer): ComposeError {
+  const value = path.reduce<Value | undefined>(
+    (parent, key) => (isList(parent) ? parent[Number(key)] : asMapping(parent ?? null)[key]),
+    written.tree,
+  )
+  const command = asText(value) ?? ''
+  // Without its variables, the command may have a quote without an end.
+  const operator = tryOr(undefined, () => splitShellWords(command).operator)
+  const text =
+    operator === undefined
+      ? 'gets a shell operator from a variable, and Compose drops the rest from there. Write the command as a list, or put the variable in quotes'
+      : describeCutCommand(operator, command)
+  return written.positions.error(text, path)
+}
+
+/** Explains why a command is refused, and how to write it. */
+export function describeCutCommand(operator: string, command = 'THE COMMAND'): string {
+  // A shell would end the command at a line break, which was only a space so far.
+  const script = command.split('\n').join(' ').trim()
+  return `has ${operator}, but no shell runs it, and Compose drops the rest from there. To run all of it, write: ${commandLine(['sh', '-c', script])}. If ${operator} is part of an argument, put that argument in quotes`
+}
