@@ -3,6 +3,7 @@
 import { newId } from '../../env/id.js'
 import { foreignService, foreignTask, seesTask } from '../../model/access/visibility.js'
 import { SwarmError, clusterError, badRequest } from '../../model/errors.js'
+import { checkHasNoSettings } from '../../model/labels/index.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, type Network, type Service } from '../../model/objects.js'
 import type { Task } from '../../model/objects/task.js'
@@ -47,6 +48,7 @@ export function addNetwork(
     throw new SwarmError('PermissionDenied', `${name} is a pre-defined network and cannot be created`)
   }
   validateNetworkSpec(spec, isPlugin)
+  checkHasNoSettings('network', spec.Labels)
   if (name.toLowerCase() === proxyNetwork.name) checkProxyNetwork(id, spec)
   const ingress = spec.Ingress === true ? findIngressNetwork(tx) : undefined
   if (ingress !== undefined) {

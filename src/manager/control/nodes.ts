@@ -5,6 +5,7 @@ import { parseCertificate } from '../../ca/index.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
+import { checkHasNoSettings } from '../../model/labels/index.js'
 import { getHostname, type Cluster, type Node } from '../../model/objects.js'
 import { canonicalize, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { nanosPerMs } from '../../model/text/duration.js'
@@ -39,6 +40,7 @@ function writeNodeSpec(
 ): void {
   const spec = normaliseNodeSpec(sent)
   const node = findNode(tx, ref)
+  checkHasNoSettings('node', spec.Labels, node.spec.Labels)
   if (node.witness === true) checkWitness(node, spec)
   if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(tx, members, node)
   if (node.spec.Role === 'worker' && spec.Role === 'manager') checkPromotion(tx, node)

@@ -3,6 +3,7 @@
 import { SwarmError } from '../errors.js'
 import { findSimilarNames } from '../text/nearest.js'
 import type { LabelParser } from './parsers.js'
+import { findMeantName, quoteName } from './spelling.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 
 export type Labels = Readonly<Record<string, string>> | null | undefined
@@ -38,18 +39,33 @@ export function readValidLabel<Name extends LabelName>(labels: Labels, name: Nam
 }
 
 /**
- * Checks the `skep.*` labels of an object. Unknown ones are refused, so that users notice their typos.
- * @throws {SwarmError} InvalidArgument for an unknown, misplaced or malformed label.
+ * Checks the `skep.*` labels of an object. Unknown and misspelt ones are refused, so that users notice their typos.
+ * @param before the object's current labels. A misspelt one may stay, so that the object remains manageable.
+ * @throws {SwarmError} InvalidArgument for an unknown, misspelt, misplaced or malformed label.
  */
-export function checkLabels(scope: LabelScope, labels: Labels): void {
+export function checkLabels(scope: LabelScope, labels: Labels, before?: Labels): void {
   for (const [name, text] of Object.entries(labels ?? {})) {
-    if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
-    if (!definition?.of.includes(scope)) {
-      const reason = explainRefusal(name, scope, definition?.of[0])
-      throw badLabel(name, reason, scope)
+    if (definition?.of.includes(scope)) parse(name, definition, text, scope)
+    else if (name.startsWith('skep.') || !Object.hasOwn(before ?? {}, name)) {
+      const reason = explainIgnoredLabel(scope, name)
+      if (reason !== undefined) throw badLabel(name, reason, scope)
     }
-    parse(name, definition, text, scope)
+  }
+}
+
+/**
+ * Refuses Skep's settings on an object that has none, such as `skep.backup` on a volume. Other names pass, because Skep
+ * marks some of these objects itself.
+ * @param before as in `checkLabels`.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function checkHasNoSettings(kind: string, labels: Labels, before?: Labels): void {
+  for (const name of Object.keys(labels ?? {})) {
+    const meant = findMeantName(name) ?? ''
+    const { of: [scope] = [], isInternal } = labelDefinitions.get(meant) ?? {}
+    if (scope === undefined || isInternal || Object.hasOwn(before ?? {}, name)) continue
+    throw badLabel(name, `${explainPlace(meant, scope)}. It has no effect on a ${kind}`)
   }
 }
 
@@ -82,13 +98,25 @@ const whereToSet = {
   container: 'move it to labels in a Compose file, or make it a container label',
 } as const
 
-function explainRefusal(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
-  if (rightScope !== undefined)
-    return `${name} is a label of ${owners[rightScope]}: ${whereToSet[rightScope]}`
+function explainPlace(name: string, scope: LabelScope): string {
+  return `${name} is a label of ${owners[scope]}: ${whereToSet[scope]}`
+}
+
+/** Says why a name that is not a label of this kind of object is refused. Undefined for the labels of other programs. */
+function explainIgnoredLabel(scope: LabelScope, name: string): string | undefined {
+  const meant = findMeantName(name)
+  if (meant === undefined) return undefined
+  const { of: [rightScope, ...otherScopes] = [] } = labelDefinitions.get(meant) ?? {}
+  const shown = meant === name ? name : quoteName(name)
+  if (rightScope !== undefined) {
+    const spelling = `label ${shown} is misspelt: write ${meant}`
+    if (rightScope === scope || otherScopes.includes(scope)) return spelling
+    return meant === name ? explainPlace(name, rightScope) : `${spelling}. ${explainPlace(meant, rightScope)}`
+  }
   const stripPrefix = (label: string) => label.slice('skep.'.length)
   const knownNames = [...labelDefinitions.keys()].map(stripPrefix)
-  const [closest] = findSimilarNames(stripPrefix(name), knownNames)
+  const [closest] = findSimilarNames(stripPrefix(meant), knownNames)
   const hint = closest === undefined ? '' : ` Did you mean skep.${closest}?`
   const page = scope === 'container' ? 'simulated' : 'labels'
-  return `unknown label ${name}.${hint} docs/reference/${page}.md lists the labels of ${owners[scope]}`
+  return `unknown label ${shown}.${hint} docs/reference/${page}.md lists the labels of ${owners[scope]}`
 }

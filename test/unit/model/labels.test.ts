@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  checkHasNoSettings,
   checkLabels,
   labelDefinitions,
   labelsReplaceTasks,
@@ -23,7 +24,10 @@ test('unknown and malformed labels are refused, and a misplaced one is told wher
     scrach: 'scratch',
     cron_timezone: 'cron.timezone',
   }))
-    assert.throws(() => checkLabels('service', { [`skep.${typo}`]: '' }), new RegExp(`mean skep.${meant}\\?`))
+    assert.throws(
+      () => checkLabels('service', { [`skep.${typo}`]: '' }),
+      new RegExp(`mean skep.${meant}\\?|write skep.${meant}$`),
+    )
   assert.throws(() => checkLabels('container', { 'skep.cron': '@daily' }), {
     message: /^skep\.cron is a label of services: move it to deploy\.labels /,
   })
@@ -84,4 +88,33 @@ test('the deadline of an update is a duration', () => {
       message: `invalid label skep.update.deadline=${value}: want a duration of at least 1s, such as 10m`,
     })
   }
+})
+
+test('a label that only looks like one of Skep is refused with the right spelling', () => {
+  const spellings = [
+    'Skep.http.allow',
+    'SKEP.HTTP.ALLOW',
+    'skep.HTTP.allow',
+    ' skep.http.allow',
+    'skep.http.allow\t',
+    '\u00a0skep.http.allow',
+    '\ufeffskep.http.allow',
+    'sk\u200bep.http.allow',
+    '\uff53kep.http.allow',
+    '"skep.http.allow',
+    'skep_http_allow',
+  ]
+  for (const name of spellings) {
+    const labels = { [name]: '10.0.0.0/8' }
+    assert.throws(() => checkLabels('service', labels), /^[ -~]* is misspelt: write skep\.http\.allow$/, name)
+    assert.throws(
+      () => checkLabels('container', labels),
+      /write skep\.http\.allow.* move it to deploy.labels/,
+    )
+    assert.throws(() => checkHasNoSettings('volume', labels), /allow is a label of services.* on a volume/)
+  }
+  assert.throws(() => checkLabels('service', { 'Skep.http.alow': '' }), /Did you mean skep\.http\.allow\?/)
+  assert.throws(() => checkLabels('swarm', { 'Skep.encrypt': 'on' }), /write skep\.encrypt$/)
+  checkLabels('service', { 'com.example.skep.http': '', 'Skep-team': '', ' Traefik.enable': '' })
+  checkHasNoSettings('volume', { 'skep.owner': '' })
 })

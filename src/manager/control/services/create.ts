@@ -32,7 +32,7 @@ export async function createService(
   const resolved = await resolveNetworks(context, sent)
   const named = (resolved.Name ?? '') === '' ? { ...resolved, Name: randomName(env) } : resolved
   const checked = normaliseServiceSpec(named)
-  validateServiceSpec(checked)
+  validateServiceSpec(checked, findOriginService(store.view, checked)?.spec)
   const id = newId(env)
   await store.update((tx) => {
     const spec =

@@ -5,7 +5,7 @@ import { limits } from '../../../model/limits.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
 import { findMountAt } from '../../../model/volumes/service-data.js'
 import { isJob } from '../../../model/services/service-mode.js'
-import { badLabel, checkLabels, readValidLabel } from '../../../model/labels/index.js'
+import { badLabel, checkHasNoSettings, checkLabels, readValidLabel } from '../../../model/labels/index.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ServiceSpec, UpdateConfig, WithName } from '../../../model/spec/index.js'
@@ -22,10 +22,14 @@ const maxEndpointBytes = limits.endpointBytes.max
 
 /**
  * Validates a normalised spec in Docker's order. Checks against other objects in the cluster come later.
+ * @param before a stored spec whose misspelt labels may stay.
  * @throws {SwarmError} InvalidArgument; Unknown for a malformed constraint.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, validateServiceSpec.
  */
-export function validateServiceSpec(spec: ServiceSpec): asserts spec is WithName<ServiceSpec> {
+export function validateServiceSpec(
+  spec: ServiceSpec,
+  before: ServiceSpec = {},
+): asserts spec is WithName<ServiceSpec> {
   const task = spec.TaskTemplate ?? {}
   checkServiceOrNetworkName(spec.Name)
   validateTaskSpec(task)
@@ -35,12 +39,20 @@ export function validateServiceSpec(spec: ServiceSpec): asserts spec is WithName
   // swarmkit accepts an invalid rollback config, and fails only when a rollback needs it.
   validateUpdateConfig('rollback', spec.RollbackConfig)
   validateEndpointSpec(spec)
-  checkLabels('service', spec.Labels)
+  checkLabels('service', spec.Labels, before.Labels)
   checkPublishAddr(spec)
-  checkLabels('container', task.ContainerSpec?.Labels)
+  checkLabels('container', task.ContainerSpec?.Labels, before.TaskTemplate?.ContainerSpec?.Labels)
+  checkHasNoSettings('volume', collectVolumeLabels(spec), collectVolumeLabels(before))
   checkDiscovery(spec)
   validateCron(spec)
   validateSidecar(spec)
+}
+
+function collectVolumeLabels({ TaskTemplate: task }: ServiceSpec): Readonly<Record<string, string>> {
+  const mounts = task?.ContainerSpec?.Mounts ?? []
+  return Object.fromEntries(
+    mounts.flatMap(({ VolumeOptions }) => Object.entries(VolumeOptions?.Labels ?? {})),
+  )
 }
 
 /**
@@ -62,6 +74,33 @@ function checkPublishAddr({ Labels, EndpointSpec: endpoint }: ServiceSpec): void
     throw badLabel(
       publishAddrLabel,
       `the label ${publishAddrLabel} cannot limit port ${PublishedPort || TargetPort}, because a port in host mode is open at all addresses: remove the mode, and set skep.ingress=local`,
+    )
+  }
+}
+
+/**
+ * Refuses to give a port another published number if `skep.publish-addr` limits only the old one, because the port would
+ * open at all addresses.
+ */
+export function checkPortsStayLimited(spec: ServiceSpec, before: ServiceSpec): void {
+  const label = spec.Labels?.[publishAddrLabel]
+  if (label === undefined || label !== before.Labels?.[publishAddrLabel]) return
+  const addressesOf = publishAddrsOfPorts(readValidLabel(spec.Labels, publishAddrLabel) ?? [])
+  const groupTargets = ({ EndpointSpec: endpoint }: ServiceSpec) => {
+    const targets = { open: new Set<string>(), limited: new Set<string>() }
+    for (const { PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of endpoint?.Ports ?? []) {
+      const isOpen = addressesOf(PublishedPort, TargetPort, Protocol).length === 0
+      targets[isOpen ? 'open' : 'limited'].add(`${TargetPort}/${Protocol}`)
+    }
+    return targets
+  }
+  const old = groupTargets(before)
+  const next = groupTargets(spec)
+  for (const target of next.open) {
+    if (!old.limited.has(target) || old.open.has(target) || next.limited.has(target)) continue
+    throw badLabel(
+      publishAddrLabel,
+      `port ${target} of the container would open at all addresses, because ${publishAddrLabel}=${label} limits only its old published port: change that label in the same update`,
     )
   }
 }
