@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { formatUnlockKey } from '../ca/index.js'
 import { requireCluster } from '../model/cluster/cluster-of.js'
+import { completeSwarmSpec } from '../model/cluster/swarm-update.js'
 import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
@@ -43,8 +44,11 @@ export function registerSwarmRoutes(
       rotateManagerToken: parseRotateFlag(query, 'rotateManagerToken'),
       rotateManagerUnlockKey: parseRotateFlag(query, 'rotateManagerUnlockKey'),
     }
-    const { control } = await access.manager()
-    await control.updateSwarm({ version, spec: body, ...rotations })
+    const { control, view } = await access.manager()
+    // Complete the spec before it is forwarded, because the leader may be a build that resets what is omitted. The
+    // version check fails if the spec changes meanwhile.
+    const spec = completeSwarmSpec(body, requireCluster(view).spec)
+    await control.updateSwarm({ version, spec, isComplete: true, ...rotations })
     return sendNothing(reply)
   })
 

@@ -111,8 +111,10 @@ export async function relabelSwarm(
   const inspect = () => call(api, 'GET /swarm')
   if (added.length + removed.length > 0) {
     const { Spec, Version } = await inspect()
-    // Send the whole spec, because the daemon would reset any missing setting.
-    const json = { ...Spec, Labels: changedLabels(Spec.Labels ?? {}, added, removed) }
+    // The daemon keeps a `skep.` label unless it gets an empty value.
+    const emptied = removed.filter((key) => key.startsWith('skep.')).map((key) => [key, ''] as const)
+    const Labels = { ...Object.fromEntries(emptied), ...changedLabels(Spec.Labels ?? {}, added, removed) }
+    const json = { ...Spec, Labels }
     await call(api, 'POST /swarm/update', { query: { version: Version.Index }, json })
   }
   // Return what the swarm has stored, not the input, because the swarm redacts the URL in `skep.notify`.
@@ -122,7 +124,7 @@ export async function relabelSwarm(
 /**
  * Removes and adds labels, and returns the result sorted by key.
  * @param added labels in the form `KEY=VALUE`.
- * @throws {Error} if an added label lacks `=`, or a removed label does not exist.
+ * @throws {Error} if an added label lacks `=`, a `skep.` label its value, or a removed label does not exist.
  */
 export function changedLabels(before: Labels, added: readonly string[], removed: readonly string[]): Labels {
   const labels = new Map(Object.entries(before))
@@ -135,6 +137,9 @@ export function changedLabels(before: Labels, added: readonly string[], removed:
       throw new Error("a URL is no label: put a list of URLs in quotes, as in skep.notify='URL URL'")
     const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? []
     if (key === undefined) throw new Error(`invalid label "${text}": must be KEY=VALUE`)
+    // An unset variable, as in `skep.notify=$URL`, must not remove the label.
+    if (value === '' && key.startsWith('skep.'))
+      throw new Error(`label ${key} has no value: give it one, or remove it with --rm ${key}`)
     labels.set(key, value)
   }
   return Object.fromEntries([...labels].toSorted(([a], [b]) => (a < b ? -1 : 1)))

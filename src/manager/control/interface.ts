@@ -480,7 +480,7 @@ export interface Control {
   /** Only adds `args` to the audit log. Used for requests that write nothing else, such as an exec. */
   noteRequest(args: AuditEntry): Promise<void>
   /**
-   * Replaces the cluster's spec; omitted fields become zero. `spec.CAConfig` can start a root CA rotation. Turning
+   * Changes the cluster's spec as `completeSwarmSpec` says. `spec.CAConfig` can start a root CA rotation. Turning
    * autolock on creates an unlock key, and turning it off deletes the key.
    * @throws {SwarmError} InvalidArgument for an invalid spec or root CA, or an unreachable external CA;
    *   FailedPrecondition if a node is too old for the new root; Internal if cross-signing the new root fails.
@@ -489,6 +489,8 @@ export interface Control {
   updateSwarm(args: {
     readonly version: number
     readonly spec: SwarmSpec
+    /** Set if `spec` is the result of `completeSwarmSpec`, so that the labels which it lacks are removed. */
+    readonly isComplete?: true
     readonly rotateWorkerToken: boolean
     readonly rotateManagerToken: boolean
     readonly rotateManagerUnlockKey: boolean

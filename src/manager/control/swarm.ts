@@ -4,8 +4,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/text/duration.js'
 import { checkLabels } from '../../model/labels/index.js'
-import { wantsBucketWitness, witnessLabel } from '../../model/cluster/bucket-witness.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
+import { completeSwarmSpec } from '../../model/cluster/swarm-update.js'
 import { wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { badRequest, badSpec, wrongState } from '../../model/errors.js'
 import { getHostname, type Cluster, type RootCa } from '../../model/objects.js'
@@ -32,14 +32,16 @@ type Args = WriteArgs<'updateSwarm'>
  * Behaviour: moby daemon/cluster/swarm.go.
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
-  const spec = normaliseSwarmSpec(keepSafeguards(args.spec, requireCluster(context.store.view)))
-  validateSwarmSpec(withHiddenUrl(spec, requireCluster(context.store.view)).spec)
+  const current = requireCluster(context.store.view)
+  const wanted = args.isComplete ? args.spec : completeSwarmSpec(args.spec, current.spec)
+  const spec = normaliseSwarmSpec(wanted)
+  validateSwarmSpec(withHiddenUrl(spec, current).spec, current.spec)
   await checkWitnessLabel(context, spec)
   // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
   // stored root CA has changed meanwhile.
   for (let isDone = false; !isDone;) {
     const { rootCa: before } = requireCluster(context.store.view)
-    const rootCa = await planNextRootCa(context, before, args.spec.CAConfig ?? {})
+    const rootCa = await planNextRootCa(context, before, wanted.CAConfig ?? {})
     isDone = await context.store.update((tx) => write(tx, before, rootCa))
   }
 
@@ -62,18 +64,6 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     if (spec.Labels?.['skep.access.listen'] !== undefined) ensureAccessCa(context.env, tx)
     return true
   }
-}
-
-/**
- * Some clients build a new spec without `Labels`, for example to rotate a token. That must not turn encryption off, or
- * take the bucket's vote away.
- */
-function keepSafeguards(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
-  if (sent.Labels !== undefined) return sent
-  const kept: Record<string, string> = {}
-  if (wantsEncryption(cluster)) kept['skep.encrypt'] = 'on'
-  if (wantsBucketWitness(cluster)) kept[witnessLabel] = 'bucket'
-  return Object.keys(kept).length === 0 ? sent : { ...sent, Labels: kept }
 }
 
 /** @throws {SwarmError} FailedPrecondition if encryption would cut a node off. */
@@ -118,7 +108,7 @@ export function acknowledgeProblem(tx: Tx, { id, services }: WriteArgs<'acknowle
 }
 
 /** @throws {SwarmError} InvalidArgument. Behaviour: moby/swarmkit manager/controlapi/cluster.go, validateClusterSpec. */
-export function validateSwarmSpec(spec: SwarmSpec): void {
+export function validateSwarmSpec(spec: SwarmSpec, before?: SwarmSpec): void {
   const expiry = spec.CAConfig?.NodeCertExpiry ?? 0
   if (expiry !== 0 && expiry < leastCertificateExpiry) {
     throw badSpec(`minimum certificate expiry time is: ${formatDuration(leastCertificateExpiry)}`)
@@ -126,7 +116,7 @@ export function validateSwarmSpec(spec: SwarmSpec): void {
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
     throw badSpec('heartbeat time period cannot be a negative duration')
   }
-  checkLabels('swarm', spec.Labels)
+  checkLabels('swarm', spec.Labels, before?.Labels)
 }
 
 function rotatedTokens({ env }: ControlContext, cluster: Cluster, args: Args): Cluster['joinTokens'] {

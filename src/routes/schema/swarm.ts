@@ -69,7 +69,7 @@ export const swarmOperations = {
     id: 'SwarmUpdate',
     summary: 'Update the swarm',
     description:
-      'The body replaces the whole spec: members that it lacks become 0 or empty. As an exception, a spec without `Labels` keeps the label `skep.encrypt=on`. Change the `Spec` from `GET /swarm`, and send all of it.',
+      'Change the `Spec` from `GET /swarm`, and send all of it. A spec that lacks a section, such as `Raft`, keeps all settings that it omits. Each `skep.` label stays unless you send it with an empty value.',
     query: {
       version: versionArgument,
       rotateWorkerToken: flag('Replaces the join token of workers. The old one becomes invalid.'),

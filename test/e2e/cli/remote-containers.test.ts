@@ -210,7 +210,7 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       assert.match(await docker.fails(`logs ${name}`), /skep.remote-access is off/)
     }
     assert.equal(await worker.docker.ok(`exec ${name} echo here`), 'here\n')
-    assert.equal((await say({})).status, 200)
+    assert.equal((await say({ 'skep.remote-access': '' })).status, 200)
     await eventually('the access to be allowed again', async () => {
       return (await follower.docker.run(['exec', name, 'true'])).code === 0
     })

@@ -84,7 +84,7 @@ class Swarm {
   }
 
   label(isSet: boolean): Promise<void> {
-    return this.updateLabels(isSet ? { 'skep.witness': 'bucket' } : {})
+    return this.updateLabels({ 'skep.witness': isSet ? 'bucket' : '' })
   }
 
   updateLabels(Labels: Record<string, string> | undefined): Promise<void> {

@@ -10,6 +10,7 @@ test('skep label adds, replaces and removes labels, and keeps the others', () =>
   assert.throws(() => changedLabels(before, ['b'], []), /invalid label "b": must be KEY=VALUE/)
   assert.throws(() => changedLabels(before, ['=b'], []), /must be KEY=VALUE/)
   assert.throws(() => changedLabels(before, ['telegram://1:KEY@telegram?chats=1'], []), /a URL is no label/)
+  assert.throws(() => changedLabels(before, ['skep.notify='], []), /remove it with --rm skep.notify/)
   assert.throws(() => changedLabels(before, [], ['x']), /the swarm has no label x/)
 })
 

@@ -132,7 +132,7 @@ test('a node without WireGuard prevents the label, or else is a problem that nam
   assert.equal(findAt(await swarm('on', 'on', [{ lacksKey: true }]), 0).text, '')
 })
 
-test('an update that does not mention the labels keeps the encryption', async () => {
+test('an update that does not mention the label keeps the encryption', async () => {
   const fixture = await swarm('on', 'on', [{}, {}])
   const update = async (spec: SwarmSpec) => {
     const { version } = fixture.get('clusters', 'clusterid')
@@ -141,7 +141,8 @@ test('an update that does not mention the labels keeps the encryption', async ()
     return chooseNextPhase(fixture.store.view)
   }
   assert.equal(await update({}), 'on')
-  assert.equal(await update({ Labels: {} }), 'preparing-off')
+  assert.equal(await update({ Labels: { team: 'a' } }), 'on')
+  assert.equal(await update({ Labels: { 'skep.encrypt': '' } }), 'preparing-off')
 })
 
 test('clear text between public addresses causes one warning, with the command', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
+import { completeSwarmSpec } from '../../../../src/model/cluster/swarm-update.js'
 import type { SwarmSpec } from '../../../../src/model/spec/index.js'
 import { createRootCa } from '../../../../src/ca/index.js'
 import { normaliseSwarmSpec } from '../../../../src/manager/control/swarm.js'
@@ -24,21 +25,41 @@ async function newSwarm() {
   return { cluster, update }
 }
 
-test('missing settings become zero', async () => {
+const protectedSpec = {
+  ...defaultSwarmSpec,
+  ...autolock,
+  Labels: { team: 'a', 'skep.allow': 'none', 'skep.notify': 'https://chat.example.org/KEY' },
+  TaskDefaults: { LogDriver: { Name: 'journald' } },
+}
+
+test('a spec that lacks sections keeps all that it omits', async () => {
   const { cluster, update } = await newSwarm()
-  await update({})
-  assert.deepEqual(cluster().spec, {
-    Name: 'default',
-    Labels: {},
-    Orchestration: { TaskHistoryRetentionLimit: 0 },
-    Raft: { KeepOldSnapshots: 0, ElectionTick: 0, HeartbeatTick: 0 },
-    Dispatcher: {},
-    CAConfig: {},
-    TaskDefaults: {},
-    EncryptionConfig: { AutoLockManagers: false },
-  })
-  await update(defaultSwarmSpec)
-  assert.deepEqual(cluster().spec, defaultSwarmSpec)
+  await update(protectedSpec)
+  const { spec, unlockKey, notify } = cluster()
+  await update({ CAConfig: defaultSwarmSpec.CAConfig })
+  assert.deepEqual([cluster().spec, cluster().unlockKey, cluster().notify], [spec, unlockKey, notify])
+  await update({ EncryptionConfig: { AutoLockManagers: false } })
+  assert.equal(cluster().unlockKey, undefined)
+})
+
+test('the CA keeps its settings when a partial spec names only the expiry', () => {
+  const CAConfig = { ForceRotate: 2, ExternalCAs: [{ Protocol: 'cfssl', URL: 'https://ca.test' }] }
+  const current = { ...defaultSwarmSpec, CAConfig }
+  const sent = { CAConfig: defaultSwarmSpec.CAConfig }
+  assert.deepEqual(completeSwarmSpec(sent, current).CAConfig, { ...CAConfig, ...sent.CAConfig })
+  assert.deepEqual(completeSwarmSpec(defaultSwarmSpec, current).CAConfig, sent.CAConfig)
+})
+
+test('a whole spec replaces all but the labels of Skep, which an empty value removes', async () => {
+  const { cluster, update } = await newSwarm()
+  await update(protectedSpec)
+  await update({ ...defaultSwarmSpec, Labels: { other: '', 'skep.allow': '' } })
+  const Labels = { other: '', 'skep.notify': 'https://chat.example.org/(hidden)' }
+  assert.deepEqual(cluster().spec, { ...defaultSwarmSpec, Labels })
+  assert.equal(cluster().notify?.url, 'https://chat.example.org/KEY')
+  await assert.rejects(update({ Labels: { 'skep.notfy': '' } }), /Did you mean skep.notify/)
+  await update(defaultSwarmSpec, { isComplete: true })
+  assert.deepEqual([cluster().spec, cluster().notify], [defaultSwarmSpec, undefined])
 })
 
 test('an invalid spec of the swarm is refused', async () => {
@@ -73,7 +94,7 @@ test('an invalid spec of the swarm is refused', async () => {
 test('a signing key never gets into the spec', async () => {
   const { cluster, update } = await newSwarm()
   await update({ CAConfig: { SigningCACert: 'not PEM' } })
-  assert.deepEqual(cluster().spec.CAConfig, {})
+  assert.deepEqual(cluster().spec.CAConfig, defaultSwarmSpec.CAConfig)
 })
 
 test('each join token can be rotated alone', async () => {
@@ -101,7 +122,7 @@ test('autolock creates a key, keeps it, rotates it on request, and deletes it', 
   await update(autolock, { rotateManagerUnlockKey: true })
   assert.notEqual(key(), first)
   assert.equal(Buffer.from(key() ?? '', 'base64').length, 32)
-  await update({})
+  await update(defaultSwarmSpec)
   assert.equal(key(), undefined)
 })
 
