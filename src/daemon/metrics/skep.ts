@@ -4,7 +4,7 @@ import { findProblems } from '../../manager/problems/index.js'
 import type { Problem } from '../../manager/problems/problem.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
-import { nextRunMs } from '../../model/services/cron.js'
+import { hasLostSchedule, nextRunMs } from '../../model/services/cron.js'
 import type { Node } from '../../model/objects.js'
 import { sumReservations } from '../../manager/scheduler/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -132,7 +132,7 @@ export const cronMetrics: Collector = (gauge) => {
 
   return (env, { swarm }) => {
     for (const service of swarm.localManager()?.view.services.list() ?? []) {
-      if (service.cron === undefined) continue
+      if (service.cron === undefined || hasLostSchedule(service)) continue
       const { handled, lastRun, lastSuccessMs = service.createdAtMs } = service.cron
       const labels = { service: service.spec.Name, stack: getStackName(service) ?? '' }
       next.set(labels, nextRunMs(handled, env.nowMs()) / 1000)

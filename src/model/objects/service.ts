@@ -28,7 +28,7 @@ export interface Service extends Meta, Release {
   readonly earlierEndpoints?: readonly Endpoint[]
   readonly updateStatus?: UpdateStatus
   readonly jobStatus?: JobStatus
-  /** Set for a job with the label `skep.cron`. */
+  /** Set for a job with the label `skep.cron`. It stays if the label is removed (see `hasLostSchedule`). */
   readonly cron?: CronStatus
   readonly previousRegistryAuth?: string
   /** Set if a user has stopped the service. No task runs until a user starts it or changes its spec. */

@@ -1,4 +1,5 @@
 import { readLabel, badLabel } from '../labels/index.js'
+import type { ServiceSpec } from '../spec/index.js'
 
 /** The service label that makes a job run on a schedule, such as `0 3 * * *`. */
 export const cronLabel = 'skep.cron'
@@ -103,6 +104,17 @@ export function parseCronRules(labels: Readonly<Record<string, string>> = {}): C
     catchUpMs: readLabel(labels, 'skep.cron.catch-up'),
     timeoutMs: readLabel(labels, 'skep.cron.timeout') ?? Infinity,
   }
+}
+
+/** Whether the label `skep.cron` was removed from a job. Such a job runs only on request. */
+export function hasLostSchedule({
+  cron,
+  spec,
+}: {
+  readonly cron?: CronStatus
+  readonly spec: ServiceSpec
+}): boolean {
+  return cron !== undefined && spec.Labels?.[cronLabel] === undefined
 }
 
 /**

@@ -1,4 +1,4 @@
-import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
+import { cronLabel, hasLostSchedule, parseCronRules } from '../../../model/services/cron.js'
 import type { Service } from '../../../model/objects.js'
 import { argv } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
@@ -11,8 +11,9 @@ import { errorWithRemedies, option, otherStep } from '../../../model/problems/re
 import { clusterError } from '../../../model/errors.js'
 
 /**
- * Returns the cron fields to store when a service is created or updated, or undefined if the spec has no schedule.
- * Changing the spec neither interrupts a run in progress nor starts a new one.
+ * Returns the cron fields to store when a service is created or updated, or undefined if it is no cron job.
+ * Changing the spec neither interrupts a run in progress nor starts a new one. A job that loses its schedule stays a
+ * cron job without one, because an ordinary job would run at once, and again at each update.
  * @param nowMs the Unix time at which a new schedule takes effect.
  * @param before the existing service, if this is an update.
  */
@@ -23,19 +24,28 @@ export function scheduleJob(
 ): Required<Pick<Service, 'cron' | 'updateStatus'>> | undefined {
   const rules = parseCronRules(spec.Labels)
   const former = parseCronRules(before?.spec.Labels)
-  if (rules === undefined) return undefined
+  if (rules === undefined) {
+    if (before?.cron === undefined) return undefined
+    const { skipped: _noLongerDue, ...cron } = before.cron
+    return { cron, updateStatus: completedUpdate(nowMs, 'job has no schedule') }
+  }
   const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
   const kept = isSame && !before?.isStopped ? before?.cron?.handled : undefined
   return {
     cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: parseSchedule(rules).after(nowMs) }] },
-    // Report the update as completed, because the Docker CLI would otherwise block until the job's tasks have run.
-    updateStatus: {
-      state: 'completed',
-      startedAtMs: nowMs,
-      completedAtMs: nowMs,
-      message: 'job is scheduled',
-    },
+    updateStatus: completedUpdate(nowMs, 'job is scheduled'),
   }
+}
+
+/** Reports an update as completed, because the Docker CLI would otherwise block until the job's tasks have run. */
+function completedUpdate(nowMs: number, message: string): NonNullable<Service['updateStatus']> {
+  return { state: 'completed', startedAtMs: nowMs, completedAtMs: nowMs, message }
+}
+
+/** Whether an update forces a job that has lost its schedule to run. It is an ordinary job afterwards. */
+export function forcesUnscheduledJob(before: Service, spec: ServiceSpec): boolean {
+  const isForced = (spec.TaskTemplate?.ForceUpdate ?? 0) > (before.spec.TaskTemplate?.ForceUpdate ?? 0)
+  return isForced && hasLostSchedule(before) && spec.Labels?.[cronLabel] === undefined
 }
 
 /** Implements `Control.runJob`. */
@@ -50,7 +60,7 @@ export function runJob(tx: Tx, { id, replace = false }: WriteArgs<'runJob'>): { 
   }
   if (service.isStopped)
     throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
-  if (cron.run !== undefined && !replace && parseCronRules(spec.Labels)?.overlap === 'skip') {
+  if (cron.run !== undefined && !replace && parseCronRules(spec.Labels)?.overlap !== 'replace') {
     throw errorWithRemedies(
       'AlreadyExists',
     )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`

@@ -26,13 +26,13 @@ import { checkVersion, admitService, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../../data/check-change.js'
 import type { Control, Preview, WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
-import { scheduleJob } from './cron.js'
+import { forcesUnscheduledJob, scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { keepComplete, rollBackTo, updateTo } from './release.js'
 import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
-import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
+import { checkDeclaredData, checkPortsStayLimited, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/services/update-state.js'
 import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
@@ -51,7 +51,7 @@ export async function updateService(context: ControlContext, args: Args): Promis
   const { id } = findService(store.view, args.id)
   // Called here only for its error, which Docker reports before those of the spec.
   chooseRegistryAuth(findService(store.view, id), args)
-  validateServiceSpec(spec)
+  validateServiceSpec(spec, findService(store.view, id).spec)
   return changeOrPreview(context, args.dryRun, (tx) => {
     const before = tx.services.get(id)?.spec
     changeService(tx, { ...args, id, spec })
@@ -87,6 +87,7 @@ export function changeService(
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
   checkDeclaredData(patch.spec ?? spec, service.spec)
+  if (args.rollback === 'none') checkPortsStayLimited(spec, service.spec)
   checkVersion(service, args.version)
   recordImages(tx, args.images)
   applySpec(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
@@ -147,8 +148,10 @@ export function rollbackService(
  */
 function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
-  const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? startNextIteration(tx, service)
-  const isNewRelease = !isSameRelease(patch.spec ?? service.spec, service.spec)
+  const spec = patch.spec ?? service.spec
+  const isForced = cause === 'update' && forcesUnscheduledJob(service, spec)
+  const job = (isForced ? undefined : scheduleJob(spec, tx.nowMs, service)) ?? startNextIteration(tx, service)
+  const isNewRelease = !isSameRelease(spec, service.spec)
   const { previousSpecVersion } = { ...service, ...patch }
   tx.update('services', service.id, {
     ...patch,

@@ -58,9 +58,9 @@ export function applyServices(
   specs: readonly ServiceSpec[],
   staysStopped: readonly string[],
 ): readonly StackChange[] {
-  const { name: stack, registryAuths = {}, rollbackTo } = args
+  const { registryAuths = {}, rollbackTo } = args
   const { dependencies, composeServices, untouched = [] } = args.stack
-  const planned = specs.map((sent) => attributeErrors(sent.Name ?? '', () => planService(tx, stack, sent)))
+  const planned = specs.map((sent) => attributeErrors(sent.Name ?? '', () => planService(tx, args, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = findRenewedServices(tx, planned, dependencies)
   // A deployer (a user who is limited to its stacks) may not change a service with administrator-only settings. So such
@@ -78,7 +78,7 @@ export function applyServices(
     const { name } = service
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
-    const isForced = mustRestart && !replacesAllTasks(tx, service)
+    const isForced = mustRestart && service.existing?.cron === undefined && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forceUpdate(service.spec) } : service
     if (withHooks.has(name) && !offLimits.has(name) && startsAnew(tx, desired)) toPrepare.push(name)
     const registryAuth = offLimits.has(name) ? undefined : ownValue(registryAuths, getRegistry(service.spec))
@@ -150,7 +150,8 @@ function attributeErrors<T>(name: string, action: () => T): T {
   }
 }
 
-function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
+function planService(tx: Tx, args: WriteArgs<'deployStack'>, sent: ServiceSpec): PlannedService {
+  const { name: stack, rollbackTo } = args
   const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
   if (existing !== undefined && getStackName(existing) !== stack)
     throw nameConflict(tx.visibility, 'service', sent.Name ?? '', getStackName(existing))
@@ -158,7 +159,8 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
     existing === undefined
       ? normaliseServiceSpec(sent)
       : keepOrder(normaliseServiceSpec(keepDeployedValues(sent, existing)), existing.spec)
-  validateServiceSpec(spec)
+  // A rollback sends stored specs, which the user cannot correct. A file with a misspelt label is refused.
+  validateServiceSpec(spec, rollbackTo === undefined ? {} : spec)
   if (existing !== undefined && getServiceMode(spec) !== getServiceMode(existing.spec)) {
     throw badRequest(
       `its mode cannot change from ${getServiceMode(existing.spec)} to ${getServiceMode(spec)}: run ${quoteCommand(argv('skep down', spec.Name))}, and deploy again`,

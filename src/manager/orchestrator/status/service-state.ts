@@ -1,7 +1,7 @@
 // Summarizes a service in one state, such as `converged` or `failing`, and one sentence that gives the reason. The
 // summary is built from the states of the service's replicas (`slot-state.ts`), and any manager can compute it.
 import { memoize } from '../../../env/memoize.js'
-import type { CronStatus } from '../../../model/services/cron.js'
+import { hasLostSchedule, type CronStatus } from '../../../model/services/cron.js'
 import { getLocalDigest } from '../../../model/images/local-images.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
@@ -261,6 +261,7 @@ function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judge
     .find((task) => isActiveTask(task) && !isRunning(task) && (task.status.err ?? '') !== '')
   if (waiting !== undefined)
     return { state: 'pending', reason: explainWaiting(waiting, { nodeOf: (id) => view.nodes.get(id) }) }
+  if (hasLostSchedule(service)) return { state: 'stopped', reason: 'its schedule was removed' }
   // A node that is down or drained counts, because it may be back in time for the run.
   const nodes = view.nodes.list().filter((node) => node.witness !== true && meetsConstraints(service, node))
   if (nodes.length === 0) return { state: 'pending', reason: 'no node meets its constraints' }

@@ -77,3 +77,33 @@ test('deploying the same stack leaves a failed cron job alone', async () => {
   await fixture.write((tx) => tx.create('tasks', newObject(failed)))
   assert.equal((await deploy()).changes[0]?.action, 'keep')
 })
+
+test('a job that loses its schedule runs only on request', async () => {
+  const fixture = new Fixture()
+  const job = await fixture.addService(aJob(daily))
+  const runs = () => {
+    const { cron, jobStatus } = fixture.service(job.id)
+    return { iteration: jobStatus?.iteration, mayStart: cron === undefined || cron.run !== undefined }
+  }
+  const forced = (ForceUpdate: number) => aSpec({ Mode: { ReplicatedJob: {} } }, {}, { ForceUpdate })
+  const rollBack = () => fixture.update(job, aJob(daily), { rollback: 'previous' })
+  const edits = [
+    () => fixture.update(job, aJob({})),
+    rollBack,
+    rollBack,
+    () => fixture.update(job, aJob({ team: 'a' })),
+    () => fixture.update(job, aSpec({ Mode: { ReplicatedJob: {} } }, { Image: 'alpine' })),
+    () => fixture.control.operateService({ id: 'web', action: 'stop' }),
+    () => fixture.control.operateService({ id: 'web', action: 'start' }),
+    () => fixture.update(job, aJob(daily)),
+    () => fixture.update(job, forced(1)),
+  ]
+  for (const edit of edits) {
+    await edit()
+    assert.deepEqual(runs(), { iteration: 0, mayStart: false }, String(edit))
+  }
+  assert.deepEqual(await fixture.control.runJob({ id: 'web' }), { iteration: 1 })
+  await fixture.update(job, forced(2))
+  assert.deepEqual(runs(), { iteration: 2, mayStart: true })
+  assert.equal(fixture.service(job.id).cron, undefined)
+})

@@ -63,15 +63,23 @@ test('creating, updating and rolling back start no run, and do not disturb one',
   assert.deepEqual([runs(), h.tasks('backup').length], [[1, 'succeeded'], 1])
 })
 
-test('a new schedule counts from now, and a job without one runs at once', async () => {
-  const { h, job, untilMinute, runs, nextMinute } = await scheduled(succeeds())
+test('a new schedule counts from now, and a job without one stays unstarted', async () => {
+  const { h, untilMinute, runs, nextMinute } = await scheduled(succeeds())
   await untilMinute(7)
   await h.updateService('backup', (spec) => ({ ...spec, Labels: { 'skep.cron': '5,8 * * * *' } }))
   await untilMinute(7.9)
   assert.deepEqual([runs(), nextMinute()], [[0, undefined], 8])
   await h.updateService('backup', (spec) => ({ ...spec, Labels: {} }))
   await untilMinute(70)
-  assert.deepEqual([job().cron, h.tasks('backup').length], [undefined, 1])
+  assert.deepEqual([runs(), h.tasks('backup')], [[0, undefined], []])
+})
+
+test('a run in progress ends normally if the job loses its schedule', async () => {
+  const { h, untilMinute, runs } = await scheduled(succeeds(5 * minuteMs))
+  await untilMinute(11)
+  await h.updateService('backup', (spec) => ({ ...spec, Labels: {} }))
+  await untilMinute(70)
+  assert.deepEqual([runs(), h.tasks('backup').length], [[1, 'succeeded'], 1])
 })
 
 test('a run is skipped while the previous one is in progress', async () => {
@@ -228,11 +236,11 @@ for (const Mode of [{ ReplicatedJob: {} }, { GlobalJob: {} }]) {
   })
 }
 
-test('a job is complete after a rollback that removes its schedule', async () => {
+test('a job stays unstarted after a rollback that removes its schedule', async () => {
   const { h, state, untilMinute } = await scheduled(succeeds())
   await h.updateService('backup', (spec) => ({ ...spec, Labels: {} }))
   await h.rollbackService('backup')
   await h.rollbackService('backup')
-  await untilMinute(1)
-  assert.equal(state().state, 'complete')
+  await untilMinute(30)
+  assert.deepEqual([state().state, h.tasks('backup')], ['stopped', []])
 })

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { aSpec, Fixture } from './fixture.js'
+
+test('a service that has a misspelt label stays manageable, but gets no other', async () => {
+  const fixture = new Fixture()
+  const Labels = { 'Skep.http.allow': '10.0.0.0/8' }
+  const volume = { Type: 'volume', Source: 'v', Target: '/v', VolumeOptions: { Labels } }
+  const spec = aSpec({ Labels }, { Labels, Mounts: [volume] })
+  const web = await fixture.addService(aSpec())
+  await assert.rejects(fixture.update(web, spec), /misspelt/)
+  await fixture.write((tx) => tx.update('services', web.id, { spec }))
+
+  await fixture.update(web, { ...spec, Mode: { Replicated: { Replicas: 2 } } })
+  await fixture.addService({ ...spec, Name: 'web-run', Labels: { 'skep.one-off': 'web' } })
+  await assert.rejects(fixture.update(web, { ...spec, Labels: { ...Labels, 'Skep.lb': 'x' } }), /misspelt/)
+})
+
+test('a setting on a node or a network is refused', async () => {
+  const fixture = new Fixture()
+  const { id, version, spec } = await fixture.addNode('n1')
+  const Labels = { 'skep.encrypt': 'on' }
+  const refusal = /skep.encrypt is a label of the swarm/
+  await assert.rejects(fixture.control.updateNode({ id, version, spec: { ...spec, Labels } }), refusal)
+  await assert.rejects(fixture.control.createNetwork({ spec: { Name: 'net', Labels } }), refusal)
+})
+
+test('a port that gets another number keeps its address', async () => {
+  const fixture = new Fixture()
+  await fixture.addIngress()
+  const publishing = (label: string, ...numbers: number[]): ServiceSpec =>
+    aSpec({
+      Labels: { 'skep.publish-addr': label },
+      EndpointSpec: { Ports: numbers.map((PublishedPort) => ({ PublishedPort, TargetPort: 5432 })) },
+    })
+  const db = await fixture.addService(publishing('5432=127.0.0.1', 5432))
+  await assert.rejects(fixture.update(db, publishing('5432=127.0.0.1', 5433)), /5432\/tcp .* would open/)
+  await fixture.update(db, publishing('5433=127.0.0.1', 5433))
+  await fixture.update(db, publishing('5433=127.0.0.1', 5433, 80))
+})
