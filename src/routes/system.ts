@@ -11,14 +11,19 @@ import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
 import type { NodeStatus } from '../node/status.js'
 import { serve } from './serve.js'
+import { noteInfoRequest, notePing } from './stack-deploy.js'
 
 type Json = Readonly<Record<string, unknown>>
 
 /** `/_ping`, `/version`, `/info`. Behaviour: moby daemon/server/router/system. */
 export function registerSystemRoutes(app: FastifyInstance, { backend }: RouteContext): void {
-  serve(app, operations.ping, (_request, reply) => setPingHeaders(backend, reply).send(Buffer.from('OK')))
+  serve(app, operations.ping, (request, reply) => {
+    notePing(request)
+    return setPingHeaders(backend, reply).send(Buffer.from('OK'))
+  })
 
-  serve(app, operations.pingHead, (_request, reply) => {
+  serve(app, operations.pingHead, (request, reply) => {
+    notePing(request)
     reply.raw.setHeader('Content-Length', '0')
     return setPingHeaders(backend, reply).send()
   })
@@ -27,7 +32,9 @@ export function registerSystemRoutes(app: FastifyInstance, { backend }: RouteCon
     sendUnchecked(reply, await version(backend, access.role !== 'discover')),
   )
 
-  serve(app, operations.info, async ({ access, query }, reply) => {
+  serve(app, operations.info, async (request, reply) => {
+    const { access, query } = request
+    noteInfoRequest(request)
     const { swarm, daemon } = backend
     // A user with the role `view` or `deploy` gets only what Docker's CLI needs to deploy a stack. The rest describes
     // the host or other stacks.

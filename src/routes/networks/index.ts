@@ -26,6 +26,7 @@ import { inspectLocalNetwork, listLocalNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { buildIpamStatus, listMembers } from './members.js'
 import { serve } from '../serve.js'
+import { checkStackDeploy } from '../stack-deploy.js'
 
 const filterKeys = ['label', 'label!', 'until']
 
@@ -41,12 +42,15 @@ export function registerNetworkRoutes(app: FastifyInstance, context: RouteContex
     role === 'admin' ? listLocalNetworks(env, engine, query) : []
 
   for (const definition of [operations.list, { route: 'GET /networks/', role: 'view' } as const]) {
-    serve(app, definition, async ({ access, query }, reply) => {
+    serve(app, definition, async (request, reply) => {
+      const { access, query } = request
       const filters = Filters.parse(query, listFilterKeys)
       const dangling = wantsDangling(filters)
       const local = await listLocal(access, filters.toQuery(['dangling']))
+      const view = await readViewIfManager(access)
+      checkStackDeploy(request, view, filters)
       // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-      const networks = mergeNetworks(local, await readViewIfManager(access))
+      const networks = mergeNetworks(local, view)
         .filter(({ engineId }) => engineId !== undefined || dangling !== false)
         .map(({ network }) => network)
       return sendUnchecked(reply, selectNetworks(networks, filters).map(toSummary))

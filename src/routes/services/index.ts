@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { tryOr } from '../../env/expected-errors.js'
 import { findService } from '../../manager/control/lookup.js'
 import { second } from '../../model/text/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
@@ -10,6 +11,7 @@ import { sendJson, sendNothing, sendObject } from '../http/response.js'
 import { parseObjectVersion, parseStrictBoolean, type Query } from '../http/query.js'
 import { findServiceReachWarnings } from '../networks/reach.js'
 import { serviceOperations as operations } from '../schema/services.js'
+import { checkDroppedLabels } from './dropped-labels.js'
 import { listServices } from './list.js'
 import { streamLogs } from './logs.js'
 import { serve } from '../serve.js'
@@ -52,6 +54,9 @@ export function registerServiceRoutes(app: FastifyInstance, context: RouteContex
     const registryAuthFrom = registryAuthSource(query)
     const rollback = rollbackOption(query)
     const { control, view, wholeView, parts } = await request.access.manager()
+    // The write itself reports a missing service, in Docker's order of errors.
+    const service = tryOr(undefined, () => findService(view, request.params.id), SwarmError)
+    if (service !== undefined && rollback === 'none') checkDroppedLabels(request, service, spec, version)
     const warnings = [
       ...parts.flatMap((part) => part.updateWarnings?.(wholeView, spec) ?? []),
       ...findServiceReachWarnings(view, spec),

@@ -17,8 +17,7 @@ import { ListResponseCache } from '../http/whole-list.js'
 import { parseStrictBoolean } from '../http/query.js'
 import type { serviceOperations } from '../schema/services.js'
 import type { RequestOf } from '../serve.js'
-import { stackLabel } from '../../model/stacks/stack.js'
-import { splitPair } from '../../model/text/key-value.js'
+import { checkStackDeploy, findStackFilter } from '../stack-deploy.js'
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime']
 const statusSince = '1.41'
@@ -26,12 +25,14 @@ const listCache = new ListResponseCache()
 
 /** `GET /services`. Behaviour: moby daemon/cluster/services.go, GetServices. */
 export async function listServices(
-  { access, query, apiVersion }: RequestOf<typeof serviceOperations.list>,
+  request: RequestOf<typeof serviceOperations.list>,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
+  const { access, query, apiVersion } = request
   const filters = Filters.parse(query, filterKeys)
   const withStatus = !isOlderThan(apiVersion, statusSince) && parseStrictBoolean(query, 'status')
   const { view } = await access.read()
+  checkStackDeploy(request, view, filters)
   const stack = findStackFilter(filters)
   const services = stack === undefined ? view.services.list() : view.services.by('stack', stack)
   if (!withStatus && filters.isEmpty)
@@ -39,12 +40,6 @@ export async function listServices(
   const selected = selectServices(services, filters)
   if (!withStatus) return sendList(reply, selected, encodeService)
   return sendList(reply, selected, (service) => encodeWithStatus(service, view))
-}
-
-/** Returns the stack that the label filters ask for. As in `allowsLabels`, the last filter for a label wins. */
-function findStackFilter(filters: Filters): string | undefined {
-  const stack = new Map(filters.get('label').map(splitPair)).get(stackLabel)
-  return stack === '' ? undefined : stack
 }
 
 /** Caches each service's JSON, keyed by its task list, which stays the same array until one of the tasks changes. */

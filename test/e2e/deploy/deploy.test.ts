@@ -427,7 +427,10 @@ secrets: { conf: { file: ./conf } }
     /^~ {3}service {3}shop_web +container_name: \+ shop-web-1\n +deploy.labels\[skep.volume-copies\]: \+ one$/m,
   )
   assert.equal(await tasks(), before)
-  // The reverse also works: the docker CLI still recognizes the stack.
+  // The reverse needs a hand-over. The docker CLI then still recognizes the stack.
+  assert.match(await docker.fails(`stack deploy --detach=true -c ${file} shop`), /belongs to 'skep deploy'/)
+  await docker.ok('service update -d --label-rm skep.container-name shop_web')
+  assert.equal(await tasks(), before)
   await docker.ok(`stack deploy --detach=true --resolve-image=never -c ${file} shop`)
   assert.equal(await docker.ok('stack ls --format {{.Name}}:{{.Services}}'), 'shop:1\n')
 })
