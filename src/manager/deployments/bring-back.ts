@@ -8,6 +8,7 @@ import { SwarmError, wrongState } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
 import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import type { Deployment, Service } from '../../model/objects.js'
+import { findSidecarObstacle } from '../orchestrator/update/rollback-reach.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
@@ -126,8 +127,11 @@ function mayReturn(
   for (const rival of rivals) {
     if (tx.tasks.by('service', rival.id).some(mayHaveStarted)) return false
   }
-  // As in a rollback, the old site must not admit clients that the new one refuses.
-  return !successors.some((successor) => findProtectionObstacle(tx, successor.spec, spec))
+  // As in a rollback, the old site must not admit clients that the new one refuses, nor leave its VPN.
+  return !successors.some(
+    (successor) =>
+      findProtectionObstacle(tx, successor.spec, spec) ?? findSidecarObstacle(successor.spec, spec),
+  )
 }
 
 function throwIfRefused(obstacle: string | undefined): void {

@@ -5,6 +5,8 @@ import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
 import { listFillingTasks } from '../orchestrator/slot.js'
 import { listSlots } from '../orchestrator/status/service-state.js'
+import { failUpdate } from '../orchestrator/update/failure.js'
+import { findOwnerService } from '../policy/sidecars.js'
 import {
   listDeployedServices,
   hasChanged,
@@ -34,12 +36,26 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
     // If a deployer (a user restricted to certain stacks) has deployed, skip the services that this user may not
     // change.
     if (attempt.byDeployer && findObstacleToDeployer(tx, service.spec) !== undefined) continue
+    if (isStranded(tx, service, culprit)) {
+      const text = `its new network owner, ${culprit}, has failed`
+      const cause = { kind: 'stalled', serviceName: service.spec.Name, text } as const
+      failUpdate(tx, service, cause, { reason: `because ${text}` })
+      continue
+    }
     if (service.spec.Name === culprit || !hasSlotsLeftToUpdate(tx, service)) continue
     tx.update('services', service.id, {
       updateStatus: { ...service.updateStatus, state: 'paused', message },
     })
   }
   return true
+}
+
+/** Whether the service is a sidecar that has moved to the culprit's network, which has no release to return to. */
+function isStranded(view: View, service: Service, culprit: string): boolean {
+  const owner = findOwnerService(view, service.spec.Labels)
+  if (owner?.spec.Name !== culprit || isRollback(owner) || isRollback(service)) return false
+  const previousOwner = findOwnerService(view, service.previousSpec?.Labels)
+  return previousOwner !== undefined && previousOwner.id !== owner.id
 }
 
 /** Whether the service is updating, and some slot has no task of the new release yet. */

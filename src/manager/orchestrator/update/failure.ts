@@ -17,6 +17,7 @@ import { hasCompletedBefore } from '../completion.js'
 import { hasNamedRelease } from '../dirty.js'
 import { updateRules } from '../spec.js'
 import { withLaterEdits } from './later-edits.js'
+import { findIsolationObstacle, findSidecarObstacle, withoutClosedPorts } from './rollback-reach.js'
 import { rollForwardAfterFailure } from './roll-forward.js'
 import { findObstacleToSpec, findProtectionObstacle, withCommonAccessRules } from './rollback-spec.js'
 import { findTaskCause } from '../status/cause.js'
@@ -94,7 +95,7 @@ export function planFailure(
   if (previousSpec === undefined || !rollsBack(view, service))
     return pause(service, texts, { state: 'paused', cause })
 
-  const previous = withLaterEdits(view, service, previousSpec)
+  const previous = withoutClosedPorts(service.spec, withLaterEdits(view, service, previousSpec))
   const obstacle = findObstacleToRollback(view, service, previous)
   if (obstacle !== undefined) {
     const ending = `; not rolled back, because ${obstacle}`
@@ -151,7 +152,11 @@ function findObstacleToRollback(view: View, service: Service, previous: Service[
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'
   if (findProtectionObstacle(view, service.spec, previous))
     return "that would remove the site's new protection"
-  return findObstacleToSpec(view, service, withCommonAccessRules(view, service.spec, previous))
+  return (
+    findSidecarObstacle(service.spec, previous) ??
+    findIsolationObstacle(view, service.spec, previous) ??
+    findObstacleToSpec(view, service, withCommonAccessRules(view, service.spec, previous))
+  )
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */

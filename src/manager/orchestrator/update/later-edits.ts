@@ -194,7 +194,7 @@ function editLabels(edit: Edit<Spec>): Labels {
  * Whether `labels` would publish one of the spec's ports on an additional address. Compares addresses and subnets as
  * text.
  */
-function opensAddress(spec: Spec, labels: Labels): boolean {
+export function opensAddress(spec: Spec, labels: Labels): boolean {
   const current = publishAddrsOfPorts(parseNetworkLabels(spec.Labels).publishAddr)
   const next = publishAddrsOfPorts(parseNetworkLabels(labels).publishAddr)
   for (const { PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of spec.EndpointSpec?.Ports ?? []) {

@@ -23,6 +23,7 @@ import type { View } from '../../../store/schema.js'
 import { findObstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { findIngressNetwork, needsIngress } from '../../policy/ingress.js'
 import { userName, readSecretUsers } from '../../policy/password-secret.js'
+import { findSidecarObstacle } from './rollback-reach.js'
 
 const getLabelName = (rule: AccessRule) => `skep.http.${rule}`
 const getLabelValue = (rule: AccessRule, { Labels }: ServiceSpec) => Labels?.[getLabelName(rule)]
@@ -166,13 +167,18 @@ function coversRoute(prefix: Route, { host, path }: Route): boolean {
   return matchesHost(prefix.host, host) || matchesHost(host, prefix.host)
 }
 
-/** @throws {SwarmError} FailedPrecondition if `findProtectionObstacle` finds a reason to refuse the rollback. */
+/** @throws {SwarmError} FailedPrecondition if the rollback would expose a site, or take a service out of its VPN. */
 export function checkKeepsProtection(
   view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
   sites?: readonly ServiceSpec[],
 ): void {
+  const outside = findSidecarObstacle(current, earlier)
+  if (outside !== undefined)
+    throw wrongState(
+      `a rollback cannot keep the protection of ${current.Name}, because ${outside}: deploy the earlier version, with network_mode if it needs that`,
+    )
   const obstacle = findProtectionObstacle(view, current, earlier, sites)
   if (obstacle === undefined) return
   const labels = listAccessRules(current.Labels).map(getLabelName)

@@ -28,7 +28,9 @@ for (const [what, grant, before, outcome] of [
     const { h, asDeployer, deploy, begin, named } = await openStack(t, { 'shop_web:2': fails })
     await asDeployer([grant], async () => {
       await deploy([ofDeployer('shop_web:1', before)])
-      await begin([ofDeployer('shop_web:2', rollsBack)])
+      // A rollback would leave out a port that the release has only closed.
+      const moved = before === published && { EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
+      await begin([ofDeployer('shop_web:2', { ...rollsBack, ...moved })])
     })
     await h.run(30_000)
     const { spec, updateStatus } = named('shop_web')

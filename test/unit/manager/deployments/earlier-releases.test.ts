@@ -25,7 +25,8 @@ for (const pauseMs of [0, 10_000])
 test('a failed update does not return to ports whose ingress network was removed', async (t) => {
   const { h, deploy, begin, write, named } = await openStack(t, { 'web:2': fails })
   await deploy([service('web:1', published)])
-  await begin([service('web:2', { UpdateConfig: { FailureAction: 'rollback' } })])
+  const EndpointSpec = { Ports: [{ PublishedPort: 81, TargetPort: 80, PublishMode: 'host' }] }
+  await begin([service('web:2', { EndpointSpec, UpdateConfig: { FailureAction: 'rollback' } })])
   await write((control) => control.removeNetwork({ id: 'ingress' }))
   await h.run(60_000)
   assert.match(named('web').updateStatus?.message ?? '', /not rolled back, because a network/)

@@ -92,6 +92,7 @@ export async function openStack(
       .map(({ Target = '' }) => ({
         Name: Target,
         Labels: { [stackLabel]: 'shop' },
+        ...(Target === 'inside' && { Internal: true }),
         ...(Target === 'fixed' && { IPAM: { Config: [{ Subnet: '172.20.0.0/24' }] } }),
       }))
     const stack = { networks, configs: [], secrets: [], services, dependencies, composeServices }
