@@ -42,11 +42,16 @@ Without a name, takes this directory's Compose project. Waits for the services, 
       // Apply edited files first: their update replaces the tasks, so the restart need not replace them again. With
       // `--timeout`, apply them last, because the update would stop the containers without that grace period.
       let isApplied = stopSeconds === undefined ? await applyFiles() : undefined
-      const changed = await operate(api, action, subjects, { stopSeconds, isNamed: names.length > 0 })
+      const { changed, failures } = await operate(api, action, subjects, {
+        stopSeconds,
+        isNamed: names.length > 0,
+      })
       isApplied ??= await applyFiles()
 
       if (!detach) process.exitCode = await followReplicas(api, changed)
-      for (const failure of (await listHookFailures?.()) ?? []) {
+      // If the replicas do not run either, their report has named the cause.
+      const unreported = !detach && process.exitCode === 0 ? failures : []
+      for (const failure of [...unreported, ...((await listHookFailures?.()) ?? [])]) {
         console.error(`! ${failure}`)
         process.exitCode ||= exitCodes.failed
       }
@@ -58,7 +63,7 @@ Without a name, takes this directory's Compose project. Waits for the services, 
 /**
  * Stops, starts or restarts stacks and services.
  * @param isNamed whether the user has named the subjects.
- * @returns what `followReplicas` must wait for.
+ * @returns what `followReplicas` must wait for, and the failures that a start has met at once, such as a migration's.
  */
 export async function operate(
   api: Api,
@@ -67,13 +72,18 @@ export async function operate(
   { stopSeconds, isNamed }: { readonly stopSeconds?: number | undefined; readonly isNamed?: boolean } = {},
 ) {
   const changed = []
+  const failures = new Set<string>()
   for (const { kind, name } of await sortDependentsFirst(api, subjects)) {
     const request = call(api, `POST /skep/v1/${kind}s/{id}/${action}`, { id: name, query: { stopSeconds } })
-    const { services } = (await tolerating(action === 'start' ? [] : [404], request)) ?? {}
+    const { services, cause } = (await tolerating(action === 'start' ? [] : [404], request)) ?? {}
     if (services === undefined) {
       console.error(`! ${kind} ${name} is not deployed`)
       continue
     }
+    if (action === 'start' && cause !== undefined)
+      failures.add(
+        `${cause.serviceName} has failed, so the newest release does not run: ${cause.text}. Correct it and deploy again, or roll back`,
+      )
     const state = services.find(({ serviceName }) => serviceName === name)?.state
     const hasNoReplicas = action !== 'stop' && kind === 'service' && state === 'stopped'
     if (hasNoReplicas && isNamed)
@@ -84,7 +94,7 @@ export async function operate(
     if (kind === 'stack') changed.push({ name, replicasOf: kind, services: affected })
     else changed.push(...new Set([name, ...affected]))
   }
-  return changed
+  return { changed, failures }
 }
 
 /** Drops the jobs from a list of services. For a whole stack, the swarm skips them itself. */

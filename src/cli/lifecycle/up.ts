@@ -67,7 +67,7 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
     try {
       process.exitCode ||= await awaitEnd(api, selectNames(false), interrupted.signal)
       if (interrupted.signal.aborted) {
-        const stopped = await operate(api, 'stop', selectNames(values.deps).map(asService))
+        const { changed: stopped } = await operate(api, 'stop', selectNames(values.deps).map(asService))
         await followReplicas(api, stopped)
       }
     } finally {

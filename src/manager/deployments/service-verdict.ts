@@ -3,6 +3,7 @@
 // one version of the service's spec. For the stages `serving` and `watched`, see `orchestrator/status/stage.ts`.
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import type { Service, Task } from '../../model/objects.js'
+import { isOneOff } from '../../model/services/one-off.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import {
   endedByItself,
@@ -16,6 +17,7 @@ import {
 import { isPaused, isRollback, isUpdating } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasProvenRelease } from '../orchestrator/dirty.js'
+import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { blocksSuccessor } from '../orchestrator/slot.js'
 import {
   hasYetToEnd,
@@ -118,6 +120,21 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
     : judgeService(view, service, nowMs, chooseReplicaStage(view, service))
   if (verdict.state === 'done' && hasTasksLeftToStop(view, service, nowMs)) return running
   return verdict
+}
+
+/**
+ * Decides whether the migrations of services that a user has started have failed. A start does not run them again, so
+ * the replicas then run an older release than the deployed one.
+ * @param nowMs cluster time.
+ */
+export function judgeMigrations(view: View, started: readonly Service[], nowMs: number): ReleaseVerdict {
+  const needed = listRelatedServices(view, started, 'dependencies', ({ required }) => required)
+  for (const service of [...started, ...needed]) {
+    if (!mustComplete(view, service) || isOneOff(service.spec)) continue
+    const verdict = judgeService(view, service, nowMs)
+    if (verdict.state === 'failed') return verdict
+  }
+  return done
 }
 
 /** Returns the stage that `judgeReplicas` waits for. Only a release that has not worked yet needs the monitor period. */

@@ -13,6 +13,7 @@ import { createdClusterMs, type TaskReport } from '../../model/objects.js'
 import { checkedDataPath } from '../../model/networks/peer-checks.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { TableChange } from '../../store/apply.js'
+import { recordContainerStop } from '../policy/stop-service.js'
 import { recordChangedFiles } from '../data/changed-files.js'
 import { recordMarkers } from '../data/copies.js'
 import { recordInit } from '../data/failed-init.js'
@@ -497,6 +498,7 @@ class Term implements SessionHost {
     if (!isDeepStrictEqual(task?.status.data?.markers, status.data?.markers)) recordMarkers(tx, updated)
     recordInit(tx, updated, task)
     recordChangedFiles(tx, updated)
+    recordContainerStop(tx, updated)
   }
 
   #onCommit(commit: Commit): void {

@@ -69,6 +69,8 @@ export interface SlotView extends SlotContext {
   readonly lacksDependency: () => boolean
   /** Whether a crash does not count, because another task of the stack was still starting. See `isExcused`. */
   readonly isExcused: (task: Task) => boolean
+  /** Whether a task must run to its end. See `isMigrating`. */
+  readonly isMigrating?: (task: Task) => boolean
   /** Asks the scheduler whether `task` would fit if `old` were gone. */
   readonly fitsInsteadOf: (task: Task, old: Task) => boolean
   /** Returns the tasks that have joined this task's network namespace. */
@@ -222,6 +224,7 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
     if (awaitsVerdict(service) && needsUpdate) return []
     return commit(candidate)
   }
+  if (view.isMigrating?.(current)) return []
   if (runsAsDesired(current)) return takeOverFromRunning(candidate, current, view)
   return takeOverFromIdle(candidate, current, view)
 }

@@ -38,6 +38,7 @@ import { confirmRollback, rollForwardIfFilesChanged } from './update/roll-forwar
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { failsSlot, isExcused, judgeTask } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
+import { isMigrating } from '../policy/completion.js'
 import type { Work } from '../loop/work.js'
 import { awaitsDependents, planStop } from './stop.js'
 
@@ -294,6 +295,7 @@ class ServiceLoop implements Loop {
       mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       isExcused: (task) => isExcused(tx, service, task),
+      isMigrating: (task) => isMigrating(tx, service, task),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(createTimedView(tx), task, old),
       sidecarsOf: ({ id }) => tx.tasks.by('networkOwner', id),
     }

@@ -5,6 +5,7 @@ import { runsNoTasks } from '../../model/services/releases.js'
 import { isActiveTask, isDead, isLive, runsOnlyOnce } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Tx, View } from '../../store/store.js'
+import { isMigrating } from '../policy/completion.js'
 import type { PlanStep } from './steps.js'
 import { listRelatedServices } from './dependencies/related.js'
 import { hasYetToEnd } from './status/service-state.js'
@@ -31,6 +32,8 @@ function stop(tx: Tx, id: string): void {
   const task = tx.tasks.get(id)
   const service = tx.services.get(task?.serviceId)
   if (task === undefined || service === undefined || !runsNoTasks(service) || !needsStop(task)) return
+  // A rollback has marked the service as complete, and no user has stopped it.
+  if (!service.isStopped && isMigrating(tx, service, task)) return
   tx.update('tasks', id, {
     desiredState: TaskState.Shutdown,
     // With the restart condition `none`, the task would not be replaced when the service starts again. `retry`

@@ -106,6 +106,14 @@ export function forgetResumed(tx: Tx, service: Service): void {
   tx.update('deployments', deployment.id, { attempt: { ...deployment.attempt, resumed } })
 }
 
+/** Adds a service to `Attempt.resumed` of the running deployment, so that its failure stops the service. */
+export function noteResumed(tx: Tx, service: Service): void {
+  const deployment = findRunningDeployment(tx, getStackName(service))
+  if (deployment === undefined) return
+  const resumed = [...new Set(deployment.attempt.resumed).add(service.spec.Name)]
+  tx.update('deployments', deployment.id, { attempt: { ...deployment.attempt, resumed } })
+}
+
 /** Whether the deployment has given the named service a new spec. */
 export function hasChanged({ attempt }: Deployment, serviceName: string): boolean {
   return attempt?.services.some(({ name, isChanged }) => name === serviceName && isChanged) === true

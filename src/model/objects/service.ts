@@ -34,7 +34,7 @@ export interface Service extends Meta, Release {
   /** Set if a user has stopped the service. No task runs until a user starts it or changes its spec. */
   readonly isStopped?: true
   /**
-   * Set if the service was stopped or scaled to zero before this release. An automatic rollback then stops it again.
+   * Set if a user has stopped the previous release, with any command. An automatic rollback then stops it again.
    */
   readonly wasStopped?: true
   /** Set if a rollback has returned a job to a release that had completed before. No task runs for that release. */

@@ -56,16 +56,26 @@ function awaitProgress<T extends ProgressReport>(
   })
 }
 
-function awaitStack(context: RouteContext, request: ProgressRequest, { anyRelease = false }) {
-  return awaitProgress(context, request, (readers, manager) =>
-    readers.readStack(context.env, manager, request.params.id, anyRelease),
-  )
+function awaitStack(
+  context: RouteContext,
+  request: ProgressRequest,
+  { anyRelease = false, isStart = false },
+) {
+  return awaitProgress(context, request, (readers, manager) => {
+    const report = readers.readStack(context.env, manager, request.params.id, anyRelease)
+    return isStart ? readers.withFailedMigration(manager, report) : report
+  })
 }
 
-function awaitService(context: RouteContext, request: ProgressRequest, { anyRelease = false }) {
-  return awaitProgress(context, request, (readers, manager) =>
-    readers.readService(context.env, manager, request.params.id, anyRelease),
-  )
+function awaitService(
+  context: RouteContext,
+  request: ProgressRequest,
+  { anyRelease = false, isStart = false },
+) {
+  return awaitProgress(context, request, (readers, manager) => {
+    const report = readers.readService(context.env, manager, request.params.id, anyRelease)
+    return isStart ? readers.withFailedMigration(manager, report) : report
+  })
 }
 
 function awaitRestart(context: RouteContext, request: ProgressRequest) {
@@ -89,16 +99,17 @@ export function registerProgressRoutes(app: FastifyInstance, context: RouteConte
   )
 
   for (const { action, stack, service, planStack, planService } of serviceActions) {
+    const judged = { anyRelease: true, isStart: action === 'start' }
     serve(app, stack, async (request, reply) => {
       const args = { name: request.params.id, action, stopSeconds: request.query.stopSeconds }
       await writeOnce(request, ({ control }) => control.operateStack(args))
-      return sendJson(reply, await awaitStack(context, request, { anyRelease: true }))
+      return sendJson(reply, await awaitStack(context, request, judged))
     })
     serve(app, service, async (request, reply) => {
       const args = { id: request.params.id, action, stopSeconds: request.query.stopSeconds }
       await writeOnce(request, ({ control }) => control.operateService(args))
       if (action === 'restart') return sendJson(reply, await awaitRestart(context, request))
-      return sendJson(reply, await awaitService(context, request, { anyRelease: true }))
+      return sendJson(reply, await awaitService(context, request, judged))
     })
     serve(app, planStack, async ({ access, params: { id: name } }, reply) => {
       const { control } = await access.manager()

@@ -6,7 +6,12 @@ import type { Env } from '../../env/env.js'
 import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 import { listRestartedServices } from '../../manager/control/services/operate.js'
-import { hasAutoRollback, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
+import {
+  hasAutoRollback,
+  judgeMigrations,
+  judgeReplicas,
+  judgeService,
+} from '../../manager/deployments/service-verdict.js'
 import { listIncidents } from '../../manager/deployments/incidents.js'
 import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js'
 import { buildEndpointRow } from '../../manager/dispatcher/networks/rows.js'
@@ -144,6 +149,13 @@ export function readService(
   if (anyRelease) return describeReplicaProgress(env, manager, service.id, [service])
   const verdict = judgeService(manager.view, service, manager.clock.nowMs())
   return buildProgressReport(env, manager, service.id, verdict, [service])
+}
+
+/** Fails the report of a start if a migration of the started services has failed. */
+export function withFailedMigration<T extends ProgressReport>({ view, clock }: CallerManager, report: T): T {
+  const started = report.services.flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
+  const verdict = judgeMigrations(view, started, clock.nowMs())
+  return verdict.state === 'failed' ? { ...report, outcome: 'failed', cause: verdict.cause } : report
 }
 
 /** Reads a service together with the dependents and sidecars that its restart affects. @throws {SwarmError} NotFound. */

@@ -110,7 +110,7 @@ export const serviceActions = [
   actionOperations(
     'start',
     'Start',
-    'Starts what is stopped or down, after the services that it requires. A job that has ended does not run again.',
+    'Starts what is stopped or down, after the services that it requires. A job that has ended does not run again. If it has failed, so does the start.',
   ),
   actionOperations(
     'restart',

@@ -1,6 +1,7 @@
 import { changeService } from '../../../src/manager/control/services/update.js'
 import { recordChangedFiles } from '../../../src/manager/data/changed-files.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
+import { recordContainerStop } from '../../../src/manager/policy/stop-service.js'
 import { nodeMatches, parseStoredConstraints } from '../../../src/model/placement/constraint.js'
 import {
   tableNames,
@@ -344,6 +345,21 @@ export class Harness {
     })
   }
 
+  /** Reports `docker stop` of the containers of these tasks, or else `docker start`. */
+  async stopContainers(tasks: readonly Task[], isStopped = true): Promise<void> {
+    await this.write((tx) => {
+      for (const { id } of tasks) {
+        const task = tx.tasks.get(id)
+        if (task?.status.state !== TaskState.Running) continue
+        const { isStopped: _before, ...status } = task.status
+        recordContainerStop(
+          tx,
+          tx.update('tasks', id, { status: { ...status, ...(isStopped && { isStopped }) } }),
+        )
+      }
+    })
+  }
+
   /** Reboots nodes so quickly that the managers learn only of the lost containers. */
   reboot(nodeIds = this.store.view.nodes.list().map(({ id }) => id)): Promise<void> {
     return this.fail(
@@ -570,6 +586,7 @@ export class Harness {
           serving: behaviour.listenMs === undefined,
         }
       case TaskState.Running:
+        if (task.status.isStopped) return undefined
         if (isOpeningPorts(task)) return { state, delayMs: behaviour.listenMs ?? 0 }
         if (behaviour.endsAfterMs === undefined) return undefined
         return { state: behaviour.endState ?? TaskState.Failed, delayMs: behaviour.endsAfterMs }

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { mustAllowOptions } from '../../../model/services/container-options.js'
 import { SwarmError, clusterError, wrongState, outdatedError } from '../../../model/errors.js'
+import { isSameTag } from '../../../model/images/image-reference.js'
 import { randomName } from '../../../model/validation/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
-import { isSwitchedOff } from '../../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { confinedLabel } from '../../../model/access/access.js'
@@ -17,9 +17,17 @@ import {
   withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
 import { isTaskDirty, isSameRelease } from '../../orchestrator/dirty.js'
+import { computeServiceState } from '../../orchestrator/status/service-state.js'
+import { listMigrations } from '../../policy/completion.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
-import { stopService, forgetReleasesPatch } from '../../policy/stop-service.js'
+import {
+  stopService,
+  forgetReleasesPatch,
+  hasStoppedContainers,
+  isStoppedByUser,
+} from '../../policy/stop-service.js'
 import { listStoredData, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
@@ -55,8 +63,36 @@ export async function updateService(context: ControlContext, args: Args): Promis
   return changeOrPreview(context, args.dryRun, (tx) => {
     const before = tx.services.get(id)?.spec
     changeService(tx, { ...args, id, spec })
+    if (before !== undefined) endWaitOnRequest(tx, findService(tx, id), before)
     admitService(parts, tx, id, before)
   })
+}
+
+const countForcedUpdates = (spec: ServiceSpec) => spec.TaskTemplate?.ForceUpdate ?? 0
+
+/**
+ * Starts a service that waits for its dependencies, if the user has named another image or added `--force`. After any
+ * other edit, the deployed image still needs its migration.
+ * @throws {SwarmError} FailedPrecondition if `--force` would skip a migration.
+ */
+function endWaitOnRequest(tx: Tx, service: Service, before: ServiceSpec): void {
+  if (service.waitsFor === undefined) return
+  const imageOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+  if (isSameTag(imageOf(service.spec), imageOf(before))) {
+    if (countForcedUpdates(service.spec) <= countForcedUpdates(before)) return
+    checkHasMigrated(tx, service)
+  }
+  tx.update('services', service.id, { waitsFor: undefined })
+}
+
+function checkHasMigrated(tx: Tx, service: Service): void {
+  const isPending = (job: Service) => computeServiceState(tx, job, tx.clusterMs).state !== 'complete'
+  const pending = listMigrations(tx, service).find(isPending)
+  if (pending === undefined) return
+  const { Name } = service.spec
+  throw wrongState(
+    `the new release of ${Name} waits for ${pending.spec.Name} to complete, and must not start without it: deploy again if that has failed. To restart the release that runs, use ${quoteCommand(argv('skep restart', Name))}`,
+  )
 }
 
 /**
@@ -133,9 +169,10 @@ export function rollbackService(
     checkDataIsKept(tx, { before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     const next = { spec, specVersion, registryAuth: service.registryAuth }
+    const staysStopped = service.isStopped ?? hasStoppedContainers(tx, service)
     applySpec(tx, service, rollBackProtected(tx, service, next, message), 'rollback')
     const isComplete = keepComplete(tx, findService(tx, service.id))
-    if (service.isStopped && !isComplete) stopService(tx, findService(tx, service.id))
+    if (staysStopped && !isComplete) stopService(tx, findService(tx, service.id))
     admitService(context.parts, tx, service.id, service.spec)
     leaveDroppedData(tx, args.leaveData ?? [])
     return { spec: findService(tx, service.id).spec }
@@ -158,7 +195,7 @@ function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: Revis
     ...job,
     isStopped: undefined,
     ...(previousSpecVersion !== service.previousSpecVersion && { wasStopped: undefined }),
-    ...(isNewRelease && isSwitchedOff(service) && forgetReleasesPatch),
+    ...(isNewRelease && isStoppedByUser(tx, service) && forgetReleasesPatch),
     ...((isNewRelease || isJob(service.spec)) && { isComplete: undefined }),
   })
   renameContainers(tx, findService(tx, service.id), service.spec)
@@ -194,15 +231,8 @@ function chooseRegistryAuth(service: Service, args: Args): string | undefined {
 }
 
 function planUpdate(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args: Args): Patch<Service> {
-  return {
-    ...updateTo(tx, service, {
-      spec,
-      specVersion: args.version,
-      registryAuth: chooseRegistryAuth(service, args),
-    }),
-    // `depends_on` delays only stack deployments, so the update of a single service does not wait.
-    ...(!isSameRelease(spec, service.spec) && { waitsFor: undefined }),
-  }
+  const registryAuth = chooseRegistryAuth(service, args)
+  return updateTo(tx, service, { spec, specVersion: args.version, registryAuth })
 }
 
 /** Swaps the current spec and the previous spec. */

@@ -22,7 +22,7 @@ import {
 } from '../../orchestrator/update/rollback-spec.js'
 import { listDeployments, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
-import { forgetReleasesPatch } from '../../policy/stop-service.js'
+import { forgetReleasesPatch, hasStoppedContainers, isStoppedByUser } from '../../policy/stop-service.js'
 import { leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
@@ -83,7 +83,9 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const isRollback = args.rollbackTo !== undefined
   const sent = stack.services.map((spec) => resolveReferences(tx, spec, configs, secrets, isRollback))
   const specs = isRollback ? keepProtections(tx, name, sent) : sent
-  const switchedOff = tx.services.by('stack', name).filter(isSwitchedOff)
+  const switchedOff = tx.services
+    .by('stack', name)
+    .filter((service) => isTouched(service) && isStoppedByUser(tx, service))
   const staysStopped = isRollback ? findStoppedByUser(tx, name, specs, lastGood) : []
   const dropped = [...dropServices(tx, tx.services.by('stack', name).filter(isTouched), specs, prune)]
   const listed = applyServices(context, tx, args, specs, staysStopped).map((change, index) => {
@@ -141,7 +143,7 @@ function findStoppedByUser(
   const resumed = listResumedServices(tx, stack, lastGood)
   const isOff = (service: Service) => {
     const { Name } = service.spec
-    if (service.isStopped || resumed.includes(Name)) return true
+    if (service.isStopped || hasStoppedContainers(tx, service) || resumed.includes(Name)) return true
     // If a deployment, and not a user's command, has set `replicas: 0`, the rollback undoes that.
     return isSwitchedOff(service) && !deployed.some((spec) => spec.Name === Name && isSwitchedOff({ spec }))
   }

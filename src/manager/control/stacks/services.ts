@@ -23,7 +23,7 @@ import { isLeftBehind } from '../../orchestrator/status/stage.js'
 import { getRestartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
 import { currentRevision } from '../../policy/revisions.js'
-import { stopService } from '../../policy/stop-service.js'
+import { isStoppedByUser, stopService } from '../../policy/stop-service.js'
 import { isSameRelease } from '../../orchestrator/dirty.js'
 import { meetsConstraints } from '../../orchestrator/node.js'
 import { admitService, type ControlContext } from '../context.js'
@@ -128,7 +128,7 @@ export function applyServices(
 function startsAnew(tx: Tx, service: PlannedService): boolean {
   const { existing, spec } = service
   if (isSwitchedOff({ spec })) return false
-  if (existing === undefined || isSwitchedOff(existing) || needsPreStart(tx, existing)) return true
+  if (existing === undefined || isStoppedByUser(tx, existing) || needsPreStart(tx, existing)) return true
   return replacesTasks(tx, service) && replacesAllTasks(tx, service)
 }
 

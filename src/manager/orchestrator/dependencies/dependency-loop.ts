@@ -3,14 +3,15 @@ import type { Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive } from '../../../model/tasks/task-predicates.js'
-import { isRollback } from '../../../model/services/update-state.js'
+import { isPaused, isRollback } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
+import { listMigrations } from '../../policy/completion.js'
 import { findOpenDeployment, type Attempted } from '../../policy/deployments.js'
 import { hasNamedRelease } from '../dirty.js'
 import { isSettled, computeServiceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
-import { hasReached, hasStarted } from '../status/stage.js'
+import { findStage, hasReached, hasStarted } from '../status/stage.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
@@ -26,7 +27,9 @@ export const createDependencyLoop: LoopFactory = ({ store, newQueue }) => {
 
   function isOutdated(id: string): boolean {
     const waitsFor = describeWait(view, id, clock.nowMs())
-    return waitsFor !== view.services.get(id)?.waitsFor
+    return (
+      waitsFor !== view.services.get(id)?.waitsFor || explainDeadEnd(view, id, clock.nowMs()) !== undefined
+    )
   }
 
   return {
@@ -49,7 +52,28 @@ export const createDependencyLoop: LoopFactory = ({ store, newQueue }) => {
 function refresh(tx: Tx, id: string): number {
   if (tx.services.get(id)?.waitsFor !== undefined)
     tx.update('services', id, { waitsFor: describeWait(tx, id, tx.clusterMs) })
+  const reason = explainDeadEnd(tx, id, tx.clusterMs)
+  if (reason !== undefined) {
+    const message = `update paused because ${reason}: correct that and deploy again, or roll back`
+    tx.update('services', id, { updateStatus: { state: 'paused', startedAtMs: tx.nowMs, message } })
+  }
   return 0
+}
+
+/**
+ * Says why the wait of a service will not end, if a user has edited the service since its deployment. That update then
+ * pauses, because Docker's CLI would wait for it forever.
+ * @param nowMs cluster time.
+ */
+function explainDeadEnd(view: View, serviceId: string, nowMs: number): string | undefined {
+  const service = view.services.get(serviceId)
+  if (service?.waitsFor === undefined || service.isStopped || isPaused(service)) return undefined
+  const deployment = findOpenDeployment(view, getStackName(service))
+  if (deployment === undefined || hasNamedRelease(view, deployment, service)) return undefined
+  const { isHalted, cause } = deployment.attempt
+  const failed = listMigrations(view, service).find((job) => findStage(view, job, nowMs) === 'failed')
+  const culprit = isHalted ? cause?.serviceName : failed?.spec.Name
+  return culprit && `it waits for its dependencies, and ${culprit} has failed`
 }
 
 /**

@@ -5,6 +5,7 @@ import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { hasFailed, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
+import { isMigrating } from '../../policy/completion.js'
 import type { Tx } from '../../../store/store.js'
 import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, getHistoryLimit } from '../reaper/plan.js'
@@ -94,6 +95,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
       nodeOf: getNode,
       nowMs: tx.clusterMs,
       historyLimit: getHistoryLimit(service, historyLimit(tx)),
+      isMigrating: (task: Task) => isMigrating(tx, service, task),
     }
     const plan = planJob(view)
     // While a cron job's new spec waits for its dependencies, runs still use the last spec that has worked

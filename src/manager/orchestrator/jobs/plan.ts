@@ -35,6 +35,8 @@ export interface JobView {
   readonly nowMs: number
   /** Number of tasks to keep per slot. A negative value keeps all. */
   readonly historyLimit: number
+  /** Whether a task of an earlier iteration must run to its end. See `isMigrating`. */
+  readonly isMigrating?: (task: Task) => boolean
 }
 
 export interface JobPlan {
@@ -75,8 +77,10 @@ export function planJob(view: JobView): JobPlan {
   const oldTasks = view.tasks.filter((task) => task.jobIteration !== iteration)
   const { slots, free } = planIteration(view, currentTasks, iteration)
 
+  const migrating = new Set(oldTasks.filter((task) => view.isMigrating?.(task)))
+
   const newSlots: JobSlot[] = []
-  if (!awaitsPreviousRun(view, oldTasks)) {
+  if (migrating.size === 0 && !awaitsPreviousRun(view, oldTasks)) {
     const create = { desiredState: TaskState.Complete, jobIteration: iteration }
     for (const slotId of free) newSlots.push({ slotId, state: 'running', create })
   }
@@ -85,7 +89,7 @@ export function planJob(view: JobView): JobPlan {
   const isReplicated = getServiceMode(view.service.spec) === 'replicated-job'
   for (const task of oldTasks) {
     // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
-    if (isReplicated && isDead(task)) continue
+    if ((isReplicated && isDead(task)) || migrating.has(task)) continue
     if (!isMarkedForRemoval(task)) removeTaskIds.push(task.id)
   }
 

@@ -19,6 +19,8 @@ import {
 import { isAwaited } from '../../policy/completion.js'
 import { describeImageWait } from '../../policy/local-images.js'
 import { findLastUndoneRevision } from '../../policy/revisions.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
+import { isMigrating } from '../../policy/completion.js'
 import type { View } from '../../../store/store.js'
 import { hasSlotOnNode, meetsConstraints } from '../node.js'
 import { blocksSuccessor, groupByNode, groupBySlot } from '../slot.js'
@@ -192,7 +194,8 @@ function judge(
     waiting?.reason ??
     closedPort ??
     blockedReason ??
-    service.waitsFor
+    service.waitsFor ??
+    describeEarlierRun(view, service)
 
   const lacksTasks = running < desired || closedPort !== undefined
   const progress = describeUpdate(service, slots, desired, lacksTasks)
@@ -209,6 +212,15 @@ function judge(
     return { state: 'updating', reason: withTrouble(`${running} of ${desired} tasks are complete`, trouble) }
   }
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
+}
+
+/** Says that a migration's new run waits for the one of an earlier deployment, if it does. */
+function describeEarlierRun(view: View, service: Service): string | undefined {
+  const isEarlier = (task: Task) =>
+    task.specVersion !== service.specVersion || task.jobIteration !== service.jobStatus?.iteration
+  const tasks = view.tasks.by('service', service.id)
+  if (!tasks.some((task) => isEarlier(task) && isMigrating(view, service, task))) return undefined
+  return `its earlier run has yet to end. If that hangs, run ${quoteCommand(argv('skep stop', service.spec.Name))}, and deploy again`
 }
 
 /** Explains a paused update. @param trouble what is wrong with the replicas now. */

@@ -5,7 +5,7 @@ import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
-import { openStack, service } from './stack.js'
+import { openStack, service, stopContainers } from './stack.js'
 
 type Shop = Awaited<ReturnType<typeof openStack>>
 
@@ -104,6 +104,7 @@ const switches: Readonly<
   'a stop of the stack': { decide: (shop) => shop.operate('stop'), names: ['cache', 'web'] },
   'a stop of the site': { decide: (shop) => shop.operate('stop', 'web'), names: ['web'] },
   'a stop of another service': { decide: (shop) => shop.operate('stop', 'cache'), names: ['cache'] },
+  "a stop of the site's container": { decide: (shop) => stopContainers(shop, 'web'), names: ['web'] },
   'scaling the site to zero': { decide: (shop) => scaleToZero(shop, 'web'), names: ['web'] },
   'scaling another service to zero': { decide: (shop) => scaleToZero(shop, 'cache'), names: ['cache'] },
 }
@@ -289,6 +290,14 @@ test('a start during the deployment outlasts its failure, and a start afterwards
   await shop.operate('start')
   await shop.h.run(40_000)
   assert.deepEqual(shop.running(), ['cache:1', 'web:1'])
+})
+
+test("a backup tool's stop and start during a deployment leave the rollback as it is", async (t) => {
+  const shop = await openShop(t, crash)
+  await shop.release(2)
+  await stopContainers(shop, 'web')
+  await stopContainers(shop, 'web', false)
+  assert.deepEqual([await shop.verdict(), shop.running()], ['failed rolled-back web', ['cache:1', 'web:1']])
 })
 
 test('a stop is forgotten once a deployment has worked', async (t) => {

@@ -165,7 +165,8 @@ export async function openStack(
     running: () =>
       h.store.view.services
         .list()
-        .flatMap(({ id }) => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image ?? ''))
+        .flatMap(({ id }) => h.running(id).filter(({ status }) => !status.isStopped))
+        .map(({ spec }) => spec.ContainerSpec?.Image ?? '')
         .sort(),
     /** Acts on one service, or on the whole stack. */
     operate: (action: ServiceAction, id?: string, dryRun = false, stopSeconds?: number) =>
@@ -210,6 +211,17 @@ export function endTask(
   return h.write((tx) =>
     tx.update('tasks', task.id, { status: { ...task.status, applied: { atMs: tx.clusterMs }, ...status } }),
   )
+}
+
+/** Reports `docker stop` of each container of a service, or `docker start`, as their nodes would. */
+export async function stopContainers(
+  { h, named }: Awaited<ReturnType<typeof openStack>>,
+  name: string,
+  isStopped = true,
+) {
+  const running = () => h.running(named(name).id)
+  await h.until(`a container of ${name}`, () => running().length > 0)
+  await h.stopContainers(running(), isStopped)
 }
 
 /** Deploys two releases of `web`, of which a failed migration holds the second one back. */
