@@ -34,7 +34,7 @@ export class DaemonError extends SwarmError {
   }
 }
 
-export interface SendOptions extends Pick<EngineRequest, 'headers' | 'upload'> {
+export interface SendOptions extends Pick<EngineRequest, 'headers' | 'upload' | 'apiVersion'> {
   /** The request's body. */
   readonly json?: unknown
   readonly signal?: AbortSignal | undefined
@@ -88,8 +88,9 @@ export class DockerClient {
   }
 }
 
-function buildRequest(method: Method, path: string, { json, headers, upload }: SendOptions): EngineRequest {
-  return { method, path, body: json, headers, upload }
+function buildRequest(method: Method, path: string, options: SendOptions): EngineRequest {
+  const { json, headers, upload, apiVersion } = options
+  return { method, path, body: json, headers, upload, ...(apiVersion !== undefined && { apiVersion }) }
 }
 
 /** Docker responds with 304 if a container already has the requested state. */

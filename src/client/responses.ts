@@ -233,7 +233,7 @@ export type ReceivedEvent = Spec<typeof eventShape.schema>
 const imageNames = { Id: Type.String(), RepoTags: texts, RepoDigests: texts }
 
 /** An item in the response to `GET /images/json`. */
-const ImageSummarySchema = Type.Object({ ...imageNames, Labels: labels })
+const ImageSummarySchema = Type.Object({ ...imageNames, Labels: labels, Created: number })
 export const imageListShape = new Shape(Type.Array(ImageSummarySchema))
 export type ImageSummary = Spec<typeof ImageSummarySchema>
 
@@ -251,12 +251,16 @@ export const imageShape = new Shape(
 )
 export type ImageInspect = Spec<typeof imageShape.schema>
 
+/** The response to `DELETE /images/NAME`. */
+export const imageRemovalShape = new Shape(Type.Array(Type.Object({ Untagged: text, Deleted: text })))
+
 /** `DELETE /libpod/images/remove`. The exit code is that of `podman rmi`: 1 if the image does not exist. */
 export const podmanRemovalShape = new Shape(Type.Object({ Errors: texts, ExitCode: Type.Integer() }))
 
 /** The response to `GET /system/df`. A size of -1 is unknown. */
 export const diskUsageShape = new Shape(
   Type.Object({
+    LayersSize: number,
     Images: orNull(Type.Array(Type.Object({ Id: Type.String(), Size: number, SharedSize: number }))),
     Volumes: orNull(
       Type.Array(Type.Object({ Name: text, UsageData: orNull(Type.Object({ Size: number })) })),

@@ -125,6 +125,10 @@ export class Node {
     return this.#roles?.removals
   }
 
+  get findNeeded(): Roles['findNeeded'] | undefined {
+    return this.#roles?.findNeeded
+  }
+
   get tasks(): Roles['worker']['agent']['tasks'] {
     return this.#roles?.worker.agent.tasks ?? []
   }

@@ -20,6 +20,7 @@ import type { NodeStatus } from '../node/status.js'
 import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/setup/recovery.js'
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
+import type { NeededObjects, NeededQuery } from '../wire/calls/prune-call.js'
 import type { Callee } from '../wire/rpc/index.js'
 import type { NetworkDiffResponse } from './schema/types.js'
 
@@ -115,6 +116,8 @@ export interface SwarmBackend {
   readonly disk?: Pick<DiskMonitor, 'pressure' | 'prune' | 'images'> | undefined
   /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
   readonly removals?: Pick<VolumeRemovals, 'note'> | undefined
+  /** Asks the leader which of this node's volumes and images are needed. Undefined outside a cluster, and while locked. */
+  readonly findNeeded?: ((query: NeededQuery) => Promise<NeededObjects>) | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:
     | Pick<

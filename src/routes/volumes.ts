@@ -1,4 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { DockerClient, tolerating } from '../client/client.js'
+import { volumeShape } from '../client/responses.js'
 import { findVolume } from '../manager/control/lookup.js'
 import { isOlderThan } from '../model/api-version.js'
 import { SwarmError } from '../model/errors.js'
@@ -15,6 +17,7 @@ import { listLiveReleases } from '../model/services/releases.js'
 import { parseLenientBoolean, parseObjectVersion } from './http/query.js'
 import { volumeOperations as operations } from './schema/volumes.js'
 import { readViewIfManager } from './access/request-access.js'
+import { findNeededVolumes, isInSwarm } from './needed-objects.js'
 import { serve, type RequestOf } from './serve.js'
 
 type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>
@@ -35,7 +38,8 @@ const filterKeys = ['dangling', 'driver', 'label', 'name']
  * that cannot involve a cluster volume go to the engine unchanged.
  * Behaviour: moby daemon/server/router/volume, daemon/cluster/volumes.go.
  */
-export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteContext): void {
+export function registerVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { backend } = context
   const { engine, swarm } = backend
   serve(
     app,
@@ -87,10 +91,15 @@ export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteCon
     return sendNothing(reply)
   }
 
-  /** Removes a volume of the engine. In a swarm, also tells the leader that the volume's data is no longer needed. */
+  /** Removes a volume of the engine, unless it has a service's data. Then tells the leader that the volume is gone. */
   async function removeLocal({ url, params, apiVersion }: VolumeRequest, reply: FastifyReply) {
+    // Ask about the name that the engine returns, because Podman also accepts a prefix.
+    const lookup = new DockerClient(engine).read(volumeShape, 'GET', url.replace(/\?.*/, ''))
+    const volume = await tolerating([404], lookup)
+    const [{ refusal } = {}] = volume === undefined ? [] : await findNeededVolumes(context, [volume])
+    if (refusal !== undefined) throw new SwarmError('Aborted', refusal)
     const response = await engine.call({ method: 'DELETE', path: url, apiVersion })
-    if (response.status === 204) await swarm.removals?.note(params.id)
+    if (response.status === 204) await swarm.removals?.note(volume?.Name ?? params.id)
     return relay(reply, response)
   }
 
@@ -107,7 +116,7 @@ export function registerVolumeRoutes(app: FastifyInstance, { backend }: RouteCon
       if (request.access.restriction !== undefined) return
       const view = await tryGetView(request)
       if (view !== undefined && concerns(view, request)) return
-      if (inSwarm === undefined || swarm.removals === undefined) forwardToEngine(engine, request, reply)
+      if (inSwarm === undefined || !isInSwarm(swarm)) forwardToEngine(engine, request, reply)
       else await inSwarm(request, reply)
     }
   }

@@ -1,5 +1,6 @@
 import { imageKey } from '../../model/images/image-reference.js'
 import { getLocalDigest } from '../../model/images/local-images.js'
+import { listLiveReleases } from '../../model/services/releases.js'
 import type { Tx, View } from '../../store/store.js'
 import { setPresence } from '../policy/local-images.js'
 import { listRecentSpecs } from '../policy/revisions.js'
@@ -17,6 +18,13 @@ export function listNeededImages(view: View, names: readonly string[]): string[]
     ]),
   )
   return names.filter((name) => needed.has(name))
+}
+
+/** Returns which of these images a service may start from now, and names without a digest. @param names see above. */
+export function listUnpinnedImages(view: View, names: readonly string[]): string[] {
+  const releases = view.services.unsorted().flatMap(listLiveReleases)
+  const needed = new Set(releases.map(({ spec }) => imageKey(spec.TaskTemplate?.ContainerSpec?.Image ?? '')))
+  return names.filter((name) => needed.has(name) && !name.includes('@'))
 }
 
 /** Records that `skep prune` has deleted a node's stored copies of these images. */

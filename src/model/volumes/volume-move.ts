@@ -24,6 +24,12 @@ export function hasEnded({ state }: { readonly state: string }): boolean {
   return state === 'done' || state === 'failed' || state === 'cancelled'
 }
 
+/** Names the temporary volume into which a move or restore copies a volume. */
+export const stagingVolumeName = (name: string, moveId: string): string =>
+  `skep-move-${moveId.slice(0, 12)}-${name}`
+
+export const isStagingVolume = (name: string): boolean => name.startsWith('skep-move-')
+
 /** Names the volume or path that keeps the files which a move or restore replaces. */
 export const setAsideName = (name: string, moveId: string): string => `${name}-before-${moveId.slice(0, 12)}`
 

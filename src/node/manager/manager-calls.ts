@@ -1,6 +1,9 @@
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
+import { findNode } from '../../manager/control/lookup.js'
+import { listNeededVolumes } from '../../manager/data/needed-volumes.js'
 import { buildTaskAssignment } from '../../manager/dispatcher/assignment-set.js'
+import { listUnpinnedImages } from '../../manager/dispatcher/needed-images.js'
 import { applyForwarded } from '../../manager/forwarding-control.js'
 import { noLeaderError, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
@@ -18,6 +21,7 @@ import {
   tunnelCall,
   writeCall,
 } from '../../wire/calls/manager-calls.js'
+import { findNeededCall } from '../../wire/calls/prune-call.js'
 import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { decodeLogStarts, encodeLogFrame } from '../../wire/index.js'
 import { CallClient, handle, handleStream, type Caller, type Handler } from '../../wire/rpc/index.js'
@@ -82,6 +86,10 @@ export function listManagerCalls(env: IoEnv, options: ManagerCallOptions): reado
       await repeatable(() => manager.noteRemoval(requireNode(caller).nodeId, removal))
       return null
     }),
+    onLeader(findNeededCall, ({ volumes, images }, { view }, caller) => ({
+      volumes: listNeededVolumes(view, findNode(view, requireNode(caller).nodeId), volumes),
+      images: listUnpinnedImages(view, images),
+    })),
     ...attachmentHandlers(onLeader),
     ...parts.flatMap((part) => part.calls?.({ onLeader, started }) ?? []),
   ]

@@ -9,6 +9,7 @@ import type { ManagerPart } from '../../manager/part.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/nodes/node-absence.js'
 import { dataKeyCall } from '../../wire/calls/data-key-call.js'
+import { findNeededCall, type NeededObjects, type NeededQuery } from '../../wire/calls/prune-call.js'
 import { volumeRemovedCall } from '../../wire/calls/volume-calls.js'
 import { handle } from '../../wire/rpc/index.js'
 import type { NewWorkerPart, PartHost } from '../../worker/agent/part.js'
@@ -33,6 +34,7 @@ export interface Roles {
   readonly manager: ManagerRole
   readonly attachments: ContainerAttachments
   readonly removals: VolumeRemovals
+  readonly findNeeded: (query: NeededQuery) => Promise<NeededObjects>
 }
 
 /** The components that features, such as backups, add to a node. Those for managers are loaded only on a manager. */
@@ -113,7 +115,8 @@ export async function startRoles(
   }
   membership.renewer.start()
   removals.start()
-  return { membership, worker, manager, attachments, removals }
+  const findNeeded = (query: NeededQuery) => membership.managers.call(findNeededCall, query)
+  return { membership, worker, manager, attachments, removals, findNeeded }
 }
 
 /**

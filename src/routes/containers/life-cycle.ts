@@ -5,13 +5,21 @@ import { taskName } from '../../model/objects.js'
 import { isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
-import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
+import {
+  anonymousVolumesAmong,
+  listTaskMounts,
+  replicaName,
+  volumeKey,
+} from '../../model/volumes/local-volumes.js'
 import { EngineApi } from '../../worker/engine/api.js'
+import { taskIdLabel } from '../../worker/executor/container-config.js'
+import { EngineVolumes } from '../../worker/transfer/volumes/engine-volumes.js'
 import type { Backend, NodeTask } from '../backend.js'
 import type { RouteContext } from '../context.js'
 import { forwardToEngine } from '../engine.js'
 import { relay } from '../http/engine.js'
-import { parseQuery } from '../http/query.js'
+import { parseLenientBoolean, parseQuery } from '../http/query.js'
+import { findNeededVolumes, isInSwarm } from '../needed-objects.js'
 import { relayedRoutes } from '../schema/engine/routes.js'
 import { splitRoute } from '../schema/route-name.js'
 import { intercept } from '../serve.js'
@@ -23,17 +31,16 @@ type Action = (typeof actions)[number]
  * Handles the requests that start, stop, rename or remove a container. The agent must learn of them if the container
  * belongs to a task. The managers must learn of them if they change its addresses or names in swarm networks.
  */
-export function registerLifeCycleRoutes(
-  app: FastifyInstance,
-  { backend, remote, names }: RouteContext,
-): void {
+export function registerLifeCycleRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { backend, remote, names } = context
   const { engine, swarm } = backend
   for (const action of actions) {
     const definition = relayedRoutes[action]
     const [method] = splitRoute(definition.route)
     const starts = action === 'start' || action === 'restart'
     intercept(app, definition, async (request, reply) => {
-      const { access, params, url: path, apiVersion } = request
+      const { access, params, url, apiVersion } = request
+      const path = action === 'removeContainer' ? await spareNeededVolumes(context, params.id, url) : url
       const call = action === 'kill' ? remote.find(access, method, path) : undefined
       if (call !== undefined) return remote.forward(call, reply)
       if (action === 'rename') {
@@ -55,9 +62,28 @@ export function registerLifeCycleRoutes(
         : attachments?.update(params.id, send))
       // `attachments` returns undefined if the container is in no swarm network. The engine then gets the request as it
       // is.
-      return response === undefined ? forwardToEngine(engine, request, reply) : relay(reply, response)
+      return response === undefined ? forwardToEngine(engine, request, reply, path) : relay(reply, response)
     })
   }
+}
+
+/**
+ * Returns the URL for a container's removal, without `v` if a service needs one of the container's anonymous volumes.
+ * Engines also leave a volume silently if another container has it.
+ */
+async function spareNeededVolumes(context: RouteContext, reference: string, url: string): Promise<string> {
+  const { engine, swarm } = context.backend
+  const [path = '', search = ''] = url.split('?')
+  if (!isInSwarm(swarm) || !parseLenientBoolean(parseQuery(search), 'v')) return url
+  const container = await new EngineApi(engine).findContainer(reference)
+  if (container?.Config.Labels?.[taskIdLabel] === undefined) return url
+  const names = new Set(anonymousVolumesAmong(container.Mounts ?? []).map(({ name }) => name))
+  if (names.size === 0) return url
+  const volumes = (await new EngineVolumes(engine).list()).filter(({ Name }) => names.has(Name))
+  if ((await findNeededVolumes(context, volumes)).length === 0) return url
+  const query = new URLSearchParams(search)
+  query.delete('v')
+  return `${path}?${query.toString()}`
 }
 
 /**

@@ -140,7 +140,8 @@ export const volumeOperations = {
     hasSlashes: true,
     id: 'VolumeDelete',
     summary: 'Remove a volume',
-    description: 'Deletes the data of the volume. Refused while a container uses it.',
+    description:
+      'Deletes the data of the volume. Refused while a container uses it, or while it has the data of a service.',
     query: {
       force: flag(
         'Does not fail if the volume does not exist. Also removes a volume of the swarm that is in use.',

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { DigestSchema } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
-import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
+import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 const Amount = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 
@@ -33,4 +33,34 @@ export const pruneCall = defineNodeCall({
   reply: PruneReportSchema,
   // Removing hundreds of large images takes minutes.
   limits: { requestBytes: kilobytes, replyBytes: megabytes, timeoutMs: 10 * 60_000, perPeer: 2 },
+})
+
+export const maxNeededNames = 1000
+const Names = Type.Array(Type.String({ maxLength: 512 }), { maxItems: maxNeededNames })
+
+/** `images` are in the form of `imageKey`. */
+const NeededQuerySchema = Type.Object({ volumes: Names, images: Names })
+export type NeededQuery = Spec<typeof NeededQuerySchema>
+
+const NeededVolumeSchema = Type.Object({
+  name: Type.String(),
+  /** Why the volume must stay even if a user names it. Without this, only a prune skips it. */
+  refusal: Type.Optional(Type.String()),
+})
+export type NeededVolume = Spec<typeof NeededVolumeSchema>
+
+const NeededObjectsSchema = Type.Object({
+  volumes: Type.Array(NeededVolumeSchema),
+  images: Type.Array(Type.String()),
+})
+export type NeededObjects = Spec<typeof NeededObjectsSchema>
+
+/** A node asks the leader which of its volumes and images a client of Docker's API must not delete. */
+export const findNeededCall = defineCall({
+  name: 'find-needed',
+  callers: ['manager', 'worker'],
+  servedBy: 'manager',
+  request: NeededQuerySchema,
+  reply: NeededObjectsSchema,
+  limits: { requestBytes: megabytes, replyBytes: 4 * megabytes, timeoutMs: 5000, perPeer: 2 },
 })

@@ -8,7 +8,7 @@ import { tryParseJson } from '../../model/text/json.js'
 import { VolumeRemovalSchema, type VolumeRemoval } from '../../wire/calls/volume-calls.js'
 
 /**
- * How long `docker volume rm` waits for the leader. The command must also work on a node that cannot reach any manager.
+ * How long `docker volume rm` waits for the leader. The command also removes unrelated volumes while no manager responds.
  */
 const maxWaitMs = 2000
 const backoff = { firstMs: 500, maxMs: 5000 }

@@ -125,8 +125,11 @@ export class EngineApi extends DockerClient {
     if (Errors?.[0] !== undefined) throw new DaemonError(ExitCode === 1 ? 404 : 409, Errors[0])
   }
 
-  diskUsage(signal: AbortSignal): Promise<EngineDiskUsage> {
-    return this.read(diskUsageShape, 'GET', '/system/df', { signal })
+  /** @param type lets an engine skip the other objects. Older ones ignore it. */
+  diskUsage(signal?: AbortSignal, type?: 'image' | 'volume'): Promise<EngineDiskUsage> {
+    const path = type === undefined ? '/system/df' : `/system/df?type=${type}`
+    // Later versions of the API have other fields.
+    return this.read(diskUsageShape, 'GET', path, { signal, apiVersion: '1.51' })
   }
 
   /** @param registryAuth base64url JSON as clients send it in `X-Registry-Auth`. */

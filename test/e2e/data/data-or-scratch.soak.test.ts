@@ -65,11 +65,11 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
   })
 
   await t.test(
-    'scale to 0, volume rm, a backup in a new volume on another node, and scale to 1',
+    'scale to 0, forget, volume rm, a backup in a new volume on another node, and scale to 1',
     async () => {
       const { host } = await lab.task('db')
       const other = lab.hosts.host((host.number % 3) + 1)
-      await lab.run('docker service scale -d db=0')
+      await lab.run('docker service scale -d db=0 && skep volume forget db')
       await removeVolume(host, 'db')
       await other.docker.ok('run --rm -v db:/d busybox touch /d/unpacked')
       await lab.run('docker service update -q --replicas 1 db')
@@ -89,13 +89,12 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
     await isGreen()
   })
 
-  await t.test('a node that is cut off reports docker volume rm later, also after a restart', async () => {
+  await t.test('a node that is cut off keeps the data of a service without replicas', async () => {
     const { host } = await lab.task('db')
     await lab.run('docker service scale -d db=0')
     await eventually('the end of db', async () => (await host.docker.ok('ps -aq -f name=db[.]1')) === '')
     host.cut('both')
-    await removeVolume(host, 'db')
-    await lab.cluster.node(host.number).skepd.restart('SIGKILL')
+    assert.match(await lab.cluster.node(host.number).docker.fails('volume rm db'), /no manager responds/)
     host.heal()
     await isGreen()
     await lab.run('docker service update -q --replicas 1 db && docker service rm db')

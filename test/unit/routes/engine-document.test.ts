@@ -10,6 +10,11 @@ const query = '?new-argument=1&all=perhaps&t='
 test('every documented operation of the engine reaches it byte for byte', async (t) => {
   const { app, engine } = testApp()
   t.after(() => app.close())
+  // Before a prune, skepd looks for what services need.
+  engine.respond = ({ path }) => {
+    if (path === '/volumes') return { status: 200, json: { Volumes: [] } }
+    return ['/images/json', '/containers/json?all=1'].includes(path) ? { status: 200, json: [] } : undefined
+  }
   for (const { route: name } of Object.values(engineOperations)) {
     const [method = '', template = ''] = name.split(' ')
     const path = template.replace('{id}', 'registry.local%2Fa:b') + query

@@ -17,6 +17,7 @@ describe("the engine's response", () => {
     const { app, engine } = testApp()
     t.after(() => app.close())
     for (const [method, url] of [
+      ['GET', '/volumes/v'],
       ['GET', '/containers/json?all=1'],
       ['POST', '/containers/create?name=x'],
       ['HEAD', '/containers/c/archive?path=/'],
@@ -26,7 +27,6 @@ describe("the engine's response", () => {
       ['GET', '/system/df'],
       ['GET', '/distribution/a/b:c/json'],
       ['GET', '/plugins'],
-      ['DELETE', '/volumes/v?force=1'],
     ] as const) {
       const response = await app.inject({
         method,

@@ -21,7 +21,7 @@ import { EventLog } from '../../../src/manager/events/event-log.js'
 import type { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs/logs.js'
-import type { Backend, ManagerBackend, SwarmBackend } from '../../../src/routes/backend.js'
+import type { Backend, ManagerBackend, NodeTask, SwarmBackend } from '../../../src/routes/backend.js'
 import { Store } from '../../../src/store/store.js'
 import { documented } from '../../lib/api/documented-responses.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -115,6 +115,8 @@ export interface FakeSwarm extends SwarmBackend {
   logMessages: (selector: LogSelector, options: LogOptions, signal: AbortSignal) => AsyncIterable<LogBatch>
   calls: { name: string; argument: unknown }[]
   attachments: SwarmBackend['attachments']
+  findNeeded: SwarmBackend['findNeeded']
+  tasks: NodeTask[]
 }
 
 export interface TestApp {
@@ -253,6 +255,8 @@ export function testApp(
       swarm.refusal === undefined ? Promise.resolve(managerBackend) : Promise.reject(swarm.refusal),
     localManager: () => (swarm.state.controlAvailable ? managerBackend : undefined),
     attachments: undefined,
+    findNeeded: () => Promise.resolve({ volumes: [], images: [] }),
+    tasks: [],
     partHost: {
       env: withSystemIo(env),
       engine,

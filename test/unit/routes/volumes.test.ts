@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { inactive, testApp, type Responder } from './fake-backend.js'
 
-const local = { Name: 'local', Driver: 'local', Scope: 'local' }
+const local = { Name: 'local', Driver: 'local', Mountpoint: '', Scope: 'local' }
 const spec = { AccessMode: { MountVolume: {} } }
 
 /** Responds like an engine that has one volume. */
@@ -34,7 +34,8 @@ test('without cluster volumes, the engine handles all volume requests', async (t
   const { call, engine } = setUp(t)
   assert.equal((await call('GET', '/volumes')).body, 'from the engine')
   assert.equal((await call('GET', '/volumes/a/b')).body, 'from the engine')
-  assert.equal((await call('DELETE', '/volumes/local?force=1')).body, 'from the engine')
+  assert.equal((await call('DELETE', '/volumes/local?force=1')).status, 204)
+  assert.equal(engine.calls.at(-1)?.path, '/volumes/local?force=1')
   assert.equal((await call('POST', '/v1.41/volumes/prune')).body, 'from the engine')
   const made = await call('POST', '/volumes/create', { Name: 'local', Extra: 1 })
   assert.deepEqual([made.status, made.json], [201, local])

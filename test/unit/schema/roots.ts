@@ -20,7 +20,7 @@ import type {
 import type { MatchesSchema, searchLogsCall } from '../../../src/features/search/calls.js'
 import type { historyCall, marksCall, usageCall } from '../../../src/features/usage/calls.js'
 import type { volumeCalls, volumeRemovedCall } from '../../../src/wire/calls/volume-calls.js'
-import type { pruneCall } from '../../../src/wire/calls/prune-call.js'
+import type { findNeededCall, pruneCall } from '../../../src/wire/calls/prune-call.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
 import type { attachmentCalls } from '../../../src/node/attachments/calls.js'
 import type { discoverCall } from '../../../src/features/discovery/calls.js'
@@ -62,7 +62,9 @@ export interface Roots {
       engine: typeof engineCalls.request
     }>
     volumes: {
-      calls: NodeCalls<typeof volumeCalls & { removed: typeof volumeRemovedCall }>
+      calls: NodeCalls<
+        typeof volumeCalls & { removed: typeof volumeRemovedCall; findNeeded: typeof findNeededCall }
+      >
       archive: ArchiveRecord
     }
     successors: NodeCalls<{ preflight: typeof preflightCall; overlap: typeof overlapCall }>

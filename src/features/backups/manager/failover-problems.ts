@@ -81,7 +81,7 @@ function findLostWrites(view: View, move: VolumeMove): Problem | readonly [] {
 
 /**
  * Tells the user where the writes that a failover has lost may still be. Only the old node knows for sure, because
- * `docker volume prune` can bypass Skep.
+ * a prune on the engine's own socket bypasses Skep.
  */
 function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): Remedy {
   const node = nodeArgument(view, from)
@@ -92,7 +92,7 @@ function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): R
     text:
       left.length === 0
         ? `The old files on ${node} have since been removed or replaced. See which copies are left.`
-        : `To recover these writes, look in ${left.map((name) => commandLine([name])).join(' and ')} on ${node}. A prune of its volumes deletes them, so see whether they are still there.`,
+        : `To recover these writes, look in ${left.map((name) => commandLine([name])).join(' and ')} on ${node}. See whether they are still there.`,
     command: argv('skep volume ls'),
   }
 }

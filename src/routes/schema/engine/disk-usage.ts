@@ -56,7 +56,8 @@ export const diskUsageOperations = {
     ...relayedRoutes.pruneVolumes,
     id: 'VolumePrune',
     summary: 'Remove unused volumes of this host',
-    description: 'Removes anonymous volumes that no container uses. Volumes of the swarm stay.',
+    description:
+      'Removes anonymous volumes that no container uses. Volumes of the swarm stay, and so does the data of services.',
     query: { filters: filtersArgument('`all` (`true` also removes named volumes), `label`, `label!`') },
     responses: { 200: { description: 'The removed volumes.', schema: VolumePruneResultSchema } },
   }),

@@ -191,11 +191,11 @@ export const imageOperations = {
     errors: [409],
   }),
   imagePrune: operation({
-    route: 'POST /images/prune',
-    role: 'admin',
+    ...relayedRoutes.pruneImages,
     id: 'ImagePrune',
     summary: 'Remove unused images',
-    description: 'Removes images that no container uses. By default, only those without a reference.',
+    description:
+      'Removes images that no container uses. By default, only those without a reference. An image that a service names without a digest stays.',
     query: {
       filters: filtersArgument(
         '`dangling` (`false` also removes images that have a reference), `until`, `label`, `label!`',

@@ -28,6 +28,7 @@ export const relayedRoutes = {
   inspectExec: { route: 'GET /exec/{id}/json', role: 'deploy' },
   build: { route: 'POST /build', role: 'admin' },
   pruneBuilds: { route: 'POST /build/prune', role: 'admin' },
+  pruneImages: { route: 'POST /images/prune', role: 'admin' },
   pruneVolumes: { route: 'POST /volumes/prune', role: 'admin' },
   diskUsage: { route: 'GET /system/df', role: 'admin' },
   distribution: { route: 'GET /distribution/*', role: 'deploy', since: '1.30' },

@@ -14,7 +14,7 @@ import { SwarmError, wrongState } from '../../../model/errors.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { formatBytes } from '../../../model/text/units.js'
 import { matchesStack } from '../../../model/volumes/stack-filter.js'
-import { setAsideName } from '../../../model/volumes/volume-move.js'
+import { setAsideName, stagingVolumeName } from '../../../model/volumes/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
 import { toVolumeUsers } from './engine-volumes.js'
 import { SimulatedPaths, stagingPath, VolumesAndPaths } from './volumes-and-paths.js'
@@ -33,8 +33,7 @@ type Copy = ArgsOf<'send'>
 
 /** Returns the name of a move's staging volume, or the path of its staging directory if a bind mount is moved. */
 function stagingName({ moveId, name }: Copy): string {
-  const shortId = moveId.slice(0, 12)
-  return name.startsWith('/') ? stagingPath(name, shortId) : `skep-move-${shortId}-${name}`
+  return name.startsWith('/') ? stagingPath(name, moveId.slice(0, 12)) : stagingVolumeName(name, moveId)
 }
 
 const getSetAsideName = ({ moveId, name }: Copy) => setAsideName(name, moveId)

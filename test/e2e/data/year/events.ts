@@ -298,6 +298,7 @@ export const events = {
     await whileScaledTo0({ lab, service: db }, async () => {
       const archive = `${dataNode.host.dir}/backup.tar`
       await dataNode.sh(`tar -C ${db.directory} -cf ${archive} .`)
+      await lab.ok(`skep volume forget ${db.source}`)
       for (const server of new Set([dataNode, target])) await removeVolume(lab, server, db.source)
       await target.docker.ok(`volume create ${db.source}`)
       await target.sh(`tar -C ${db.directory} -xpf ${archive}`)

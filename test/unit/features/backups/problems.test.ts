@@ -45,7 +45,7 @@ test('the remedy after a failover promises no old copy, and names none that a us
     })
     return open.find(({ kind }) => kind === 'failover')?.remedies[0]?.text ?? ''
   }
-  assert.match(await firstRemedy(false), /look in data on old. A prune of its volumes deletes them/)
+  assert.match(await firstRemedy(false), /look in data on old. See whether they are still there/)
   assert.match(await firstRemedy(true), /^The old files on old have since been removed/)
 })
 
