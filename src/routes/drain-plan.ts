@@ -3,6 +3,7 @@ import { newId } from '../env/id.js'
 import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { listAnonymousTargets } from '../manager/data/anonymous.js'
 import { findDeclaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
+import { explainDataOnNode } from '../manager/data/node-removal.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { findSharedNetworkId } from '../manager/policy/sidecars.js'
 import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
@@ -90,7 +91,9 @@ export class DrainPlanner {
     const tasks: Forecast[] = []
     for (const task of this.#view.tasks.by('node', this.#node.id))
       if (isActiveTask(task) && task.serviceId !== undefined) tasks.push(await this.#forecast(task, moves))
-    return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
+    tasks.sort((a, b) => a.taskName.localeCompare(b.taskName))
+    const removalRefusal = explainDataOnNode(this.#view, this.#node)
+    return { tasks, moves, obstacles, ...(removalRefusal !== undefined && { removalRefusal }) }
   }
 
   /**

@@ -7,6 +7,7 @@ import type { DrainedTask, Node } from '../api/types.js'
 import { count } from '../model/format.js'
 import { group } from '../model/group.js'
 import { isActive } from '../model/slots.js'
+import { addTargetFlags } from '../parts/copy.js'
 import type { Action, Preview } from '../parts/dialog.js'
 
 type Availability = 'active' | 'pause' | 'drain'
@@ -155,6 +156,25 @@ export function removeNode(node: Node, whenDone: () => void): Action {
     command: () => argv('docker node rm', name),
     run: async () => {
       await call('DELETE /nodes/{id}', { id: node.ID })
+      whenDone()
+    },
+    override: ({ status, message }) => (status === 409 ? forceRemoval(node, message, whenDone) : undefined),
+    done: `${name} is removed.`,
+  }
+}
+
+/** @param refusal the daemon's reason to keep the node. */
+function forceRemoval(node: Node, refusal: string, whenDone: () => void): Action {
+  const name = hostname(node)
+  return {
+    title: `${name} still has data`,
+    verb: 'Remove by force',
+    isDangerous: true,
+    confirmation: { label: 'Name of the node, to confirm', text: name },
+    preview: () => ({ warnings: [addTargetFlags(refusal)] }),
+    command: () => argv('docker node rm --force', name),
+    run: async () => {
+      await call('DELETE /nodes/{id}', { id: node.ID, query: { force: true } })
       whenDone()
     },
     done: `${name} is removed.`,

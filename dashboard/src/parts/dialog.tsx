@@ -24,6 +24,8 @@ export interface Action {
   /** Returns the equivalent terminal command. */
   readonly command: (values: Values) => Argv
   readonly run: (values: Values, preview: Preview) => Promise<unknown>
+  /** Returns the action that overrides this refusal of the daemon, if there is one. It gets a dialog of its own. */
+  readonly override?: (refusal: ApiError) => Action | undefined
   /** The notice that is shown once the daemon has accepted the action. */
   readonly done: string
 }
@@ -130,7 +132,9 @@ function ActionDialog({ action }: { readonly action: Action }) {
       notice.value = action.done
       setTimeout(() => (notice.value = ''), noticeMs)
     } catch (refusal) {
-      setFailures([...failures, failureText(refusal)])
+      const override = refusal instanceof ApiError ? action.override?.(refusal) : undefined
+      if (override === undefined) setFailures([...failures, failureText(refusal)])
+      else ask(override)
     } finally {
       setBusy(false)
       actionCount.value++

@@ -118,9 +118,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
     drain.obstacles.map(
       ({ name, users, reason }) => `cannot move ${short(name)} of ${users.join(', ')}: ${reason}`,
     ),
-    !node.isUp &&
-      drain.obstacles.length > 0 &&
-      `If ${hostname} will not return, restore or give up its data first. "skep status" has the command`,
+    !node.isUp && (drain.removalRefusal ?? false),
     drain.tasks
       .filter(({ outcome }) => outcome === 'be stranded')
       .map(

@@ -9,7 +9,14 @@ import { joinGroups } from './install.js'
 import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
-import { demote, examineSwarm, describeNode, describeSshRemedy, tryPromotion } from './swarm.js'
+import {
+  demote,
+  examineSwarm,
+  describeNode,
+  describeSshRemedy,
+  pollUntilReady,
+  tryPromotion,
+} from './swarm.js'
 
 /**
  * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
@@ -39,7 +46,7 @@ export async function removeHost(
     managerId: await fetchNodeId(api),
     drain: await call(api, 'POST /skep/v1/nodes/{id}/drain/plan', {
       id,
-      query: { moveData: true, askNodes: options.dryRun },
+      query: { moveData: node.isUp, askNodes: options.dryRun },
     }),
   })
   if (!(await approve(plan, options))) return
@@ -47,8 +54,8 @@ export async function removeHost(
 
   const actions: Record<Exclude<RemoveStep['kind'], 'promote'>, (step: RemoveStep) => Promise<unknown>> = {
     async drain() {
-      // A node that is down cannot report the end of its tasks.
-      const settings = { ...options, short, moveData: true, wait: node.isUp }
+      // A node that is down can neither send its data nor report the end of its tasks.
+      const settings = { ...options, short, moveData: node.isUp, wait: node.isUp }
       const { errors } = await new Drain(api, describeNode(nodes, id), settings).perform()
       if (errors.length > 0)
         throw new Error(
@@ -80,8 +87,12 @@ export async function removeHost(
     },
     async remove() {
       if (context !== undefined) saveContext(context, (await examineSwarm(api)).nodes)
-      // The managers may not have noticed yet that the node has left.
-      await call(api, 'DELETE /nodes/{id}', { id, query: { force: true } })
+      // Wait for the managers to notice that the node has left, because force would also give up its data.
+      await pollUntilReady(async () => {
+        const { State } = (await call(api, 'GET /nodes/{id}', { id })).Status
+        return State === 'ready' || State === 'disconnected' ? `${hostname} is still ${State}` : undefined
+      })
+      await call(api, 'DELETE /nodes/{id}', { id })
     },
   }
   for (const step of plan.steps) {

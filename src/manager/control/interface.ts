@@ -191,7 +191,8 @@ export interface Control {
   /**
    * Removes a node, blacklists its certificate, and marks its unfinished tasks as orphaned.
    * @throws {SwarmError} FailedPrecondition for a manager that is still a Raft member, a witness that the quorum
-   *   needs, or, without `force`, a node that is ready or disconnected.
+   *   needs, or, without `force`, a node that is ready or disconnected. Aborted, without `force`, for a node that has
+   *   the only copy of some data.
    * Behaviour: moby/swarmkit manager/controlapi/node.go, RemoveNode.
    */
   removeNode(args: { readonly id: string; readonly force: boolean }): Promise<void>

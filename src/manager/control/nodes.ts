@@ -4,12 +4,13 @@
 import { parseCertificate } from '../../ca/index.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster/cluster-version.js'
-import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
+import { badRequest, clusterError, SwarmError } from '../../model/errors.js'
 import { checkHasNoSettings } from '../../model/labels/index.js'
 import { getHostname, type Cluster, type Node } from '../../model/objects.js'
 import { canonicalize, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { nanosPerMs } from '../../model/text/duration.js'
 import type { Tx } from '../../store/store.js'
+import { explainDataOnNode } from '../data/node-removal.js'
 import { requireReachable } from '../policy/reachable-manager.js'
 import { orphanTask } from '../policy/stop-task.js'
 import { checkVersion, type ControlContext, type RaftMembers } from './context.js'
@@ -67,6 +68,8 @@ export function removeNode(
   if (!force && (node.status.state === 'ready' || node.status.state === 'disconnected')) {
     throw clusterError('FailedPrecondition', `node ${id} is not down and can't be removed`)
   }
+  const dataRefusal = force ? undefined : explainDataOnNode(tx, node)
+  if (dataRefusal !== undefined) throw new SwarmError('Aborted', dataRefusal)
   const cluster = getCluster(tx)
   if (cluster !== undefined) blacklist(tx, cluster, node)
   for (const task of tx.tasks.by('node', id))

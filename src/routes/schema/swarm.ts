@@ -141,9 +141,9 @@ export const nodeOperations = {
     id: 'NodeDelete',
     summary: 'Remove a node',
     description:
-      'The node must be a worker that is down. To remove a running node, let it leave the swarm first. To remove a manager, demote it first.',
-    query: { force: flag('Also removes a node that is not down.') },
+      'The node must be a worker that is down. To remove a running node, let it leave the swarm first. To remove a manager, demote it first. Responds with 409 if the node has the only copy of a volume.',
+    query: { force: flag('Also removes a node that is not down, or that has data.') },
     responses: { 200: 'The node has been removed.' },
-    errors: [503],
+    errors: [409, 503],
   }),
 }

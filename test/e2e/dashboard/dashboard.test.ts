@@ -323,6 +323,31 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       .waitFor()
   })
 
+  await t.test(
+    'a dead node with the only copy of a volume goes only after a second confirmation',
+    async () => {
+      const { docker } = cluster.node(2)
+      const dialog = page.locator('dialog')
+      const flags = '--constraint node.hostname==sim-3 --mount source=ledger,target=/d'
+      await docker.ok(`service create -q --update-monitor 1ms --name ledger ${flags} nginx`)
+      const id = (await docker.ok('node inspect -f {{.ID}} sim-3')).trim()
+      await open(`/nodes/${id}`, 'sim-3')
+      workers.signal('SIGTERM')
+      await stateIs('down')
+      await page.locator('main > header').getByRole('button', { name: 'Remove' }).click()
+      await dialog.getByRole('button', { name: 'Remove', exact: true }).click()
+      await dialog.getByText(/node sim-3 has the only copy of .*volume ledger of ledger\.1/).waitFor()
+      const force = dialog.getByRole('button', { name: 'Remove by force' })
+      assert.ok(await force.isDisabled())
+      assert.deepEqual(await browser.review('build/dashboard/node-with-data'), [])
+      await call('GET', `/nodes/${id}`)
+      await dialog.getByLabel('Name of the node').fill('sim-3')
+      await force.click()
+      await page.getByText('sim-3 is removed.').waitFor()
+      assert.equal((await skepd.request('GET', `/nodes/${id}`)).status, 404)
+    },
+  )
+
   await t.test('the page stays up to date when the leader dies', async () => {
     await open('/services', 'search')
     await cluster.node(1).skepd.kill()

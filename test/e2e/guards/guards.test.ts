@@ -5,8 +5,9 @@ import { TestCluster } from '../../lib/cluster/cluster.js'
 import { needs } from '../../lib/needs.js'
 import { clients, Scene, type Guard } from './guard.js'
 import { labelGuards } from './labels.js'
+import { removalGuards } from './removal.js'
 
-const guards: readonly Guard[] = [labelGuards].flat()
+const guards: readonly Guard[] = [labelGuards, removalGuards].flat()
 
 suite('guards', { skip: needs('cli', 'docker-py') }, () => {
   let shared: TestCluster

@@ -426,6 +426,10 @@ describe('the plan of skep host rm', () => {
       [plan(leader, followers, { host: 'no route' }), /no route.*skep\.ssh/],
       [plan(leader, followers, { host: member(9) }), /another host/],
       [plan(leader, followers, { drain: { ...drain, obstacles } }), /data of db\.1: no room/],
+      [
+        plan({ ...leader, isUp: false }, followers, { drain: { ...drain, removalRefusal: 'data' } }),
+        /^data$/,
+      ],
       [plan(leader, followers, { drain: { ...drain, tasks } }), /web\.1 can run nowhere else/],
     ] as const
     for (const [refused, text] of cases) assert.match(refused.obstacles, text)
