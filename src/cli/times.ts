@@ -1,29 +1,25 @@
 import { InvalidArgumentError } from 'commander'
 import { durationMs } from '../model/labels/parsers.js'
-import { formatTime, parseTime } from '../model/text/time.js'
+import { completeTime, formatTime, parseTime } from '../model/text/time.js'
 import { env } from './env.js'
 import { formatHumanDuration } from '../model/text/duration.js'
 
-/** Like `durationMs`, but also takes whole days, such as `30d`. */
-export function parseLongDurationMs(text: string): number | undefined {
-  return /^\d{1,5}d$/.test(text) ? Number.parseInt(text) * 86_400_000 : durationMs(text)
-}
-
 /**
- * Parses a time, the start of a day in UTC, or an age such as `24h` into Unix ms.
+ * Parses a time, the start of a day in UTC, or an age such as `24h` into Unix ms. A time without a zone is local.
  * @throws {InvalidArgumentError} for any other text.
  */
 export function parseMomentMs(text: string, nowMs: number): number {
-  const ageMs = parseLongDurationMs(text)
-  const ms = ageMs === undefined ? (parseTime(text) ?? parseTime(`${text}T00:00:00Z`)) : nowMs - ageMs
+  const ageMs = durationMs(text)
+  if (ageMs !== undefined) return nowMs - ageMs
+  const ms = parseTime(completeTime(text, 'local')) ?? parseTime(`${text}T00:00:00Z`)
   if (ms !== undefined) return ms
   throw new InvalidArgumentError('It must be like 24h, 7d, 2027-01-07 or 2027-01-07T12:00:00Z.')
 }
 
-/** Turns an age into an RFC 3339 time. Returns a time or a day as it is. @throws like `parseMomentMs`. */
+/** Turns an age or a time into an RFC 3339 time. Returns a day as it is. @throws like `parseMomentMs`. */
 export function timeOrDay(text: string, nowMs = env.nowMs()): string {
   const ms = parseMomentMs(text, nowMs)
-  return parseLongDurationMs(text) === undefined ? text : formatTime(ms)
+  return durationMs(text) === undefined ? completeTime(text, 'local') : formatTime(ms)
 }
 
 /** Removes the fractions of a second from a timestamp. */

@@ -1,6 +1,6 @@
 // Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
 // field expects.
-import { formatDuration, parseDuration, second } from '../model/text/duration.js'
+import { formatDuration, parseUserDuration } from '../model/text/duration.js'
 import { parseBytes } from '../model/text/units.js'
 import { asText, type Value } from './tree.js'
 
@@ -49,8 +49,7 @@ export function toBytes(value: Value): Value {
 
 /** Normalizes a duration: `90s` becomes `1m30s`, and `1d` becomes `24h0m0s`. @throws {Error} for an invalid duration. */
 export function toDuration(value: Value): Value {
-  const day = 24 * 3600 * second
-  return typeof value === 'string' ? formatDuration(parseDuration(value, { d: day, w: 7 * day })) : value
+  return typeof value === 'string' ? formatDuration(parseUserDuration(value)) : value
 }
 
 /** Converts a file mode to an octal string such as `0440`. @throws {Error} for an invalid mode. */

@@ -1,6 +1,7 @@
 import { engineFlags, refusedFlags } from './engine-flags.js'
 import { optionSpecs, type OptionSpec } from './option-table.js'
 import { OptionError, parseFlags, type FlagArity, type GivenFlag } from './pflag.js'
+import { parseBytes } from '../model/text/units.js'
 
 export { OptionError } from './pflag.js'
 
@@ -158,7 +159,7 @@ export function usage(): string {
 }
 
 function toNumber(spec: OptionSpec, value: string): number {
-  const number = Number(value)
+  const number = (spec.value === 'BYTES' ? parseBytes(value) : undefined) ?? Number(value)
   if (!fits(spec, number) || value.trim() === '') {
     throw new OptionError(`invalid value "${value}" for --${spec.flag}: a whole number is needed`)
   }

@@ -1,9 +1,9 @@
 import { ownValue } from '../env/own.js'
 import { badRequest, errorText, SwarmError } from './errors.js'
-import { parseDurationMs } from './text/duration.js'
+import { nanosPerMs, parseDuration } from './text/duration.js'
 import { tryParseJson } from './text/json.js'
 import { splitPair } from './text/key-value.js'
-import { parseTime } from './text/time.js'
+import { completeTime, parseTime } from './text/time.js'
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 
@@ -98,9 +98,11 @@ export class Filters {
     const [text, ...others] = this.get('until')
     if (text === undefined) return Infinity
     if (others.length > 0) throw badRequest('more than one until filter specified')
-    const time = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : parseTime(text)
+    // The engine gets the same filter, so read it as dockerd does: in this machine's zone, and without days as a unit.
+    const written = completeTime(/^[\d-]{10}$/.test(text) ? `${text}T00` : text, 'local')
+    const time = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : parseTime(written)
     try {
-      return time ?? nowMs - parseDurationMs(text)
+      return time ?? nowMs - parseDuration(text) / nanosPerMs
     } catch (error) {
       throw badRequest(errorText(error), error)
     }

@@ -50,7 +50,11 @@ With --search, the nodes search the logs of all releases, and --tail counts the 
     (text) => (text === 'all' ? text : wholeNumber(0)(text)),
     'all',
   )
-  .option('--since <TIME>', 'Only lines since a time, a day in UTC, or a duration such as 24h', unixSeconds)
+  .option(
+    '--since <TIME>',
+    'Only lines since a time (local without a zone), a day in UTC, or a duration such as 24h',
+    unixSeconds,
+  )
   .addOption(
     new Option('--until <TIME>', 'Only lines before such a time')
       .argParser(unixSeconds)

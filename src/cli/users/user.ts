@@ -8,10 +8,11 @@ import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
 import { formatTable } from '../table.js'
-import { formatRelativeTime, parseLongDurationMs, timeText } from '../times.js'
+import { formatRelativeTime, timeText } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
 import { grantCommand, offerGrants } from './grant.js'
 import { connect } from '../target.js'
+import { durationMs } from '../../model/labels/parsers.js'
 
 const addCommand = new Command('add')
   .summary('Create a user, and write its credential')
@@ -126,7 +127,7 @@ function inheritanceLines({ user, existing, warnings }: CredentialResponse): rea
 }
 
 function parseSeconds(text: string): number {
-  const ms = parseLongDurationMs(text)
+  const ms = durationMs(text)
   if (ms === undefined) throw new InvalidArgumentError('It must be a duration such as 12h or 30d.')
   return Math.ceil(ms / 1000)
 }

@@ -31,7 +31,7 @@ import type { BackupTarget, LocalVolume } from '../../model/objects.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
-import { formatTime, parseTime } from '../../model/text/time.js'
+import { completeTime, formatTime, parseTime } from '../../model/text/time.js'
 import { parseSchedule } from '../../model/services/schedule.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
@@ -346,7 +346,7 @@ function parseImage(image = ''): string {
 
 /** Returns the end of the second or day that a user has named, in Unix ms. */
 function parseTimeLimit(at: string): number {
-  const ms = at === '' ? Infinity : (parseTime(at) ?? parseTime(`${at}T23:59:59Z`))
+  const ms = at === '' ? Infinity : (parseTime(completeTime(at, 'utc')) ?? parseTime(`${at}T23:59:59Z`))
   if (ms !== undefined) return ms + 999
   throw badRequest(
     `invalid time "${at}": want a day such as 2027-01-07, or a time such as 2027-01-07T12:00:00Z`,

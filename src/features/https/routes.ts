@@ -3,7 +3,7 @@ import { findService } from '../../manager/control/lookup.js'
 import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
 import { badRequest, notFound } from '../../model/errors.js'
 import { isSite, parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
-import { formatTime, parseTime } from '../../model/text/time.js'
+import { completeTime, formatTime, parseTime } from '../../model/text/time.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { probeOperation, trafficOperation, visitorsOperation } from '../../routes/schema/sites.js'
@@ -37,7 +37,7 @@ export function registerSiteRoutes(app: FastifyInstance, { env }: RouteContext):
 
   // For the summary of failed requests that `skep deploy` prints at its end.
   serve(app, visitorsOperation, async ({ access, query: { name = '', since } }, reply) => {
-    const sinceMs = since ? parseTime(since) : env.nowMs() - 60_000
+    const sinceMs = since ? parseTime(completeTime(since, 'utc')) : env.nowMs() - 60_000
     if (sinceMs === undefined) throw badRequest('since must be a time, such as 2027-01-31T09:30:00Z')
     const { view, wholeView, clock } = await access.manager()
 

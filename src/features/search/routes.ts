@@ -5,7 +5,7 @@ import { badRequest } from '../../model/errors.js'
 import { isSearchText, searchTextRule } from '../../model/logs/search.js'
 import type { Task } from '../../model/objects.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { formatTimeNs, parseTimeNs } from '../../model/text/time.js'
+import { completeTime, formatTimeNs, parseTimeNs } from '../../model/text/time.js'
 import type { RouteContext } from '../../routes/context.js'
 import { invalidInput } from '../../routes/decode/strict.js'
 import { ResponseStream } from '../../routes/http/stream.js'
@@ -65,7 +65,7 @@ function parseQuery({ text = '', order, ...times }: Parameters): LogQuery {
   const parse = (parameter: 'since' | 'until') => {
     const given = times[parameter]
     if (!given) return undefined
-    const ns = parseTimeNs(given)
+    const ns = parseTimeNs(completeTime(given, 'utc'))
     if (ns === undefined || ns < 0n || ns > latestNs)
       throw invalidInput(
         { parameter },

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { badRequest } from '../../model/errors.js'
-import { parseTime } from '../../model/text/time.js'
+import { completeTime, parseTime } from '../../model/text/time.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { usageHistoryOperation, usageOperation } from '../../routes/schema/usage.js'
@@ -60,7 +60,7 @@ export function registerUsageRoutes(app: FastifyInstance, { env }: RouteContext)
 
 function parseTimeParameter(name: string, text = ''): number | undefined {
   if (text === '') return undefined
-  const ms = parseTime(text)
+  const ms = parseTime(completeTime(text, 'utc'))
   if (ms === undefined) throw badRequest(`${name} must be a time, such as 2027-01-31T09:30:00Z`)
   return ms
 }

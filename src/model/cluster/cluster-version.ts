@@ -46,11 +46,21 @@ const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn 
 
 const notifyChannels: FeatureGate = { since: 2, title: 'label skep.notify with anything but one webhook' }
 
+const spellingFeatures = [...labelDefinitions].flatMap(([name, { value, actsOn }]) => {
+  const title = `this spelling of label ${name}`
+  const feature: FeatureGate = { since: 3, title, labels: [name], needsWorker: actsOn !== 'managers' }
+  return value.newerSpelling === undefined ? [] : [{ name, pattern: value.newerSpelling, feature }]
+})
+
 /** Returns the features that one of the labels, or its value, belongs to. */
 export function listFeaturesOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
   const used = [...features, ...labelFeatures].filter((feature) =>
     feature.labels?.some((label) => Object.hasOwn(labels, label)),
   )
+  for (const { name, pattern, feature } of spellingFeatures) {
+    const text = labels[name]
+    if (text !== undefined && pattern.test(text)) used.push(feature)
+  }
   const urls = labels['skep.notify']
   return urls === undefined || isOneWebhook(urls) ? used : [...used, notifyChannels]
 }

@@ -85,9 +85,9 @@ export const securityOptions: LabelParser<ContainerOptions> = {
 
 export const shmSize: LabelParser<number> = {
   expected: 'a size such as 64m or 1g',
+  newerSpelling: /\s/,
   parse(text) {
-    // Compose files may have spaces in a size, but this label may not.
-    const bytes = /\s/.test(text) ? 0 : (parseBytes(text) ?? 0)
+    const bytes = parseBytes(text) ?? 0
     return bytes > 0 ? bytes : undefined
   },
 }

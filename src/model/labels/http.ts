@@ -9,7 +9,7 @@ export const schemes = ['h2c', 'https'] as const
 
 /** Sends the requests for a host name and path to a port of a service's tasks. */
 export interface Route {
-  /** A name, or a wildcard for one label, such as `*.example.org`. */
+  /** A name in lower case, or a wildcard for one label, such as `*.example.org`. */
   readonly host: string
   /** Such as `/api`, which also matches `/api/users`. Empty for all paths. */
   readonly path: string
@@ -21,12 +21,13 @@ const maxItems = 100
 const maxItemLength = 250
 const lastPort = 65535
 /** Traefik quotes rules with backticks and reads its file as a template, so the pattern allows only harmless characters. */
-const routePattern = /^([a-z0-9.*-]+)((?:\/[\w.~-]+)*):([1-9]\d*)(?:\/(h2c|https))?$/
-const dnsLabel = /^(?!-)[a-z0-9-]{1,63}(?<!-)$/
+const routePattern = /^([a-zA-Z0-9.*-]+)((?:\/[\w.~-]+)*):([1-9]\d*)(?:\/(h2c|https))?$/
+const dnsLabel = /^(?!-)[a-z0-9-]{1,63}(?<!-)$/i
 
 export const routes: LabelParser<readonly Route[]> = {
   expected:
-    'HOST[/PATH]:PORT[/h2c or /https] with a host name in lower-case ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
+    'HOST[/PATH]:PORT[/h2c or /https] with a host name in ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
+  newerSpelling: /(^|,)[^/:,]*[A-Z]/,
   parse(text) {
     const parsed = parseList(text, parseRoute)
     if (parsed === undefined) return undefined
@@ -37,7 +38,8 @@ export const routes: LabelParser<readonly Route[]> = {
 }
 
 function parseRoute(text: string): Route | undefined {
-  const [, host = '', path = '', port, suffix] = routePattern.exec(text) ?? []
+  const [, written = '', path = '', port, suffix] = routePattern.exec(text) ?? []
+  const host = written.toLowerCase()
   // A wildcard needs at least two labels after it: `*.example.org`, but not `*.org`.
   const domain = host.replace(/^\*\.(?=.*\.)/, '')
   if (!isName(domain) || Number(port) > lastPort) return undefined
@@ -60,8 +62,9 @@ function parseList<T>(text: string, parseItem: (item: string) => T | undefined):
 }
 
 export const redirectedNames: LabelParser<readonly string[]> = {
-  expected: 'a host name in lower-case ASCII, such as www.example.org, or several with commas',
-  parse: (text) => parseList(text, (name) => (isName(name) ? name : undefined)),
+  expected: 'a host name in ASCII, such as www.example.org, or several with commas',
+  newerSpelling: /[A-Z]/,
+  parse: (text) => parseList(text, (name) => (isName(name) ? name.toLowerCase() : undefined)),
 }
 
 export const subnets: LabelParser<readonly string[]> = {

@@ -14,7 +14,11 @@ export interface LabelParser<T> {
   readonly expected: string
   /** Returns undefined for an invalid value. */
   readonly parse: (text: string) => T | undefined
+  /** Matches the valid values that builds before cluster version 3 cannot parse. */
+  readonly newerSpelling?: RegExp
 }
+
+export const daysOrWeeks = /\d\.?[dw]/
 
 export function oneOf<const T extends string>(...values: readonly T[]): LabelParser<T> {
   const expected = values.join(', ').replace(/, (?=[^,]*$)/, ' or ')
@@ -36,12 +40,19 @@ export function commaList<T>(parseItem: (item: string) => T | undefined): LabelP
 /** Accepts any text. The code that uses it must check it. */
 export const anyText = (expected: string): LabelParser<string> => ({ expected, parse: (text) => text })
 
-/** Parses a Go duration into milliseconds. The limits are durations too. */
+/** Accepts any text, because `checkSchedule` needs the time zone too. A step may have a start, as in `0/15`. */
+export const schedule: LabelParser<string> = {
+  ...anyText('a schedule such as "0 3 * * *"'),
+  newerSpelling: /(^|[\s,])\w*\//,
+}
+
+/** Parses a duration into milliseconds. The limits are durations too. */
 export function duration(least: string, most?: string): LabelParser<number> {
   const leastMs = parseDurationMs(least)
   const mostMs = most === undefined ? Infinity : parseDurationMs(most)
   return {
     expected: `a duration ${most === undefined ? `of at least ${least}` : `from ${least} to ${most}`}, such as 10m`,
+    newerSpelling: daysOrWeeks,
     parse(text) {
       const ms = durationMs(text)
       return ms !== undefined && ms >= leastMs && ms <= mostMs ? ms : undefined
@@ -49,7 +60,7 @@ export function duration(least: string, most?: string): LabelParser<number> {
   }
 }
 
-/** Parses a Go duration into milliseconds. Returns undefined if it is malformed or negative. */
+/** Parses a duration into milliseconds. Returns undefined if it is malformed or negative. */
 export function durationMs(text: string): number | undefined {
   // Drop the parser's error. The error for the label lists the valid values, which helps the user more.
   const ms = tryOr(-1, () => parseDurationMs(text))

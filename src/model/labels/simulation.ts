@@ -1,10 +1,11 @@
 // The parsers of the `skep.sim.*` labels. A simulated node runs no real containers, and these labels script how its
 // pretended ones behave. For example, `skep.sim.exit=1@500ms` makes a container exit with code 1 after 500 ms.
 
-import { durationMs, type LabelParser } from './parsers.js'
+import { daysOrWeeks, durationMs, type LabelParser } from './parsers.js'
 
 export const exit: LabelParser<{ readonly code: number; readonly afterMs: number }> = {
   expected: 'CODE@DURATION, such as 1@500ms',
+  newerSpelling: daysOrWeeks,
   parse(text) {
     const [, code, after = ''] = /^(\d{1,3})@(.+)$/.exec(text) ?? []
     const afterMs = durationMs(after)
@@ -19,6 +20,7 @@ interface HealthChange {
 
 export const health: LabelParser<readonly HealthChange[]> = {
   expected: 'healthy@DURATION or unhealthy@DURATION, comma-separated in the order of time',
+  newerSpelling: daysOrWeeks,
   parse(text) {
     const changes: HealthChange[] = []
     for (const part of text.split(',')) {
@@ -33,6 +35,7 @@ export const health: LabelParser<readonly HealthChange[]> = {
 
 export const log: LabelParser<{ readonly line: string; readonly intervalMs: number }> = {
   expected: 'LINE@INTERVAL, such as hello@1s, with an interval of at least 1ms',
+  newerSpelling: daysOrWeeks,
   parse(text) {
     const at = text.lastIndexOf('@')
     const intervalMs = durationMs(text.slice(at + 1)) ?? 0
@@ -42,6 +45,7 @@ export const log: LabelParser<{ readonly line: string; readonly intervalMs: numb
 
 export const delayOrFailure: LabelParser<{ readonly delayMs: number } | 'fail'> = {
   expected: 'a duration such as 1500ms, or fail',
+  newerSpelling: daysOrWeeks,
   parse(text) {
     if (text === 'fail') return text
     const delayMs = durationMs(text)

@@ -7,6 +7,7 @@ import {
   mountPaths,
   oneOf,
   percentOrOff,
+  schedule,
   sizeOrOff,
   stringList,
   webUrl,
@@ -322,7 +323,7 @@ export const labelTable = {
 
   'skep.backup': {
     ...ofService,
-    value: anyText('a schedule such as "0 3 * * *"'),
+    value: schedule,
     doc: "[Saves the service's local data on a schedule](../backups.md#back-up-a-service), in UTC",
   },
   'skep.backup.mode': {
@@ -354,7 +355,7 @@ export const labelTable = {
 
   'skep.cron': {
     ...ofService,
-    value: anyText('a schedule such as "0 3 * * *"'),
+    value: schedule,
     doc: '[Runs a job on a schedule](../cron.md)',
   },
   'skep.cron.timezone': {

@@ -15,8 +15,9 @@ export interface CronSchedule {
 /**
  * Options for the croner library. `no-wildcard` handles daylight saving time as Vixie cron does: a job with a fixed
  * time, such as `30 2,14 * * *`, runs exactly once for 02:30 even if the clock change skips or repeats that hour.
+ * `sloppyRanges` lets a step have a start without an end, as in `0/15`.
  */
-const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
+const options = { mode: '5-part', fixedTimeRule: 'no-wildcard', sloppyRanges: true } as const
 
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
 const toDate = (ms: number) => new Date(ms)

@@ -47,9 +47,15 @@ export function parseDuration(text: string, moreUnits?: Readonly<Record<string, 
   return sign === '-' && rounded !== 0 ? -rounded : rounded
 }
 
-/** Parses a Go duration into milliseconds, which may be fractional. Throws like `parseDuration`. */
+/** Parses a duration that a user has written: Go's, with days and weeks as in Compose. Throws like `parseDuration`. */
+export function parseUserDuration(text: string): number {
+  const day = 24 * 3600 * second
+  return parseDuration(text, { d: day, w: 7 * day })
+}
+
+/** Like `parseUserDuration`, in milliseconds, which may be fractional. */
 export function parseDurationMs(text: string): number {
-  return parseDuration(text) / nanosPerMs
+  return parseUserDuration(text) / nanosPerMs
 }
 
 /** Formats nanoseconds as Go does: `1h0m0s`, `1.5s`, `250ms`, `0s`. */

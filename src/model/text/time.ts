@@ -21,6 +21,22 @@ export function parseTime(text: string): number | undefined {
   return Number.isNaN(unixMs) || isPastEndOfMonth(text.slice(0, 10)) ? undefined : unixMs
 }
 
+/**
+ * Completes a time that a user has written to RFC 3339. It may lack its seconds, minutes or zone, and may have a space
+ * for the `T`. Returns any other text as it is.
+ * @param zone the zone of a time that names none. Docker's clients take that of their machine.
+ */
+export function completeTime(text: string, zone: 'local' | 'utc'): string {
+  const [, day, hour, minute = ':00', second = ':00', fraction = '', offset] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d)(?:(:\d\d)(?:(:\d\d)(\.\d+)?)?)?(Z|[+-]\d\d:\d\d)?$/i.exec(text) ?? []
+  if (day === undefined) return text
+  const clock = `${day}T${hour}${minute}${second}`
+  if (offset !== undefined || zone === 'utc') return `${clock}${fraction}${offset?.toUpperCase() ?? 'Z'}`
+  if (parseTime(`${clock}Z`) === undefined) return text
+  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
+  return formatTime(Date.parse(clock)).replace('Z', `${fraction}Z`)
+}
+
 /** Whether a day such as `2026-02-30` does not exist. `Date.parse` would continue to count in the next month. */
 function isPastEndOfMonth(day: string): boolean {
   // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock

@@ -1,11 +1,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formatAge, formatRelativeTime, timeOrDay } from '../../../src/cli/times.js'
+import { formatAge, formatRelativeTime, parseMomentMs, timeOrDay } from '../../../src/cli/times.js'
 
 test('an age counts back from now, and a time or a day stays', () => {
   const nowMs = Date.parse('2027-01-08T09:00:00Z')
-  for (const age of ['24h', '1d']) assert.equal(timeOrDay(age, nowMs), '2027-01-07T09:00:00Z')
+  for (const age of ['24h', '1d', '0.5d12h']) assert.equal(timeOrDay(age, nowMs), '2027-01-07T09:00:00Z')
   for (const text of ['2027-01-07', '2027-01-07T12:00:00+01:00']) assert.equal(timeOrDay(text, nowMs), text)
+})
+
+test('a time without a zone is local, as in Docker, with the offset of its own day', (t) => {
+  const { TZ: before } = process.env
+  t.after(() => (before === undefined ? delete process.env['TZ'] : (process.env['TZ'] = before)))
+  process.env['TZ'] = 'Europe/Berlin'
+  assert.equal(timeOrDay('2027-01-05T10:00:00'), '2027-01-05T09:00:00Z')
+  assert.equal(timeOrDay('2027-07-05 10:00:00.25'), '2027-07-05T08:00:00.25Z')
+  assert.equal(parseMomentMs('2027-01-05T10:00', 0), Date.parse('2027-01-05T09:00:00Z'))
 })
 
 test('any other text is refused, so that an unset variable never chooses a backup', () => {

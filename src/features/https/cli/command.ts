@@ -1,7 +1,7 @@
 // `skep http`: starts and removes the swarm's Traefik proxy, and lists the sites that it serves.
 
 import { Command, InvalidArgumentError } from 'commander'
-import { parseDuration, second } from '../../../model/text/duration.js'
+import { nanosPerMs, second } from '../../../model/text/duration.js'
 import { subnets as subnetList } from '../../../model/labels/http.js'
 import { followedImage, systemImages } from '../../../model/images/system-images.js'
 import { proxyName } from '../../../model/services/sites.js'
@@ -21,6 +21,7 @@ import { deployProxy, isOwnProxy } from './own-proxy.js'
 import { proxyPorts, proxySpec } from './proxy-service.js'
 import { formatSiteLines, listSites } from '../../../cli/status/site-table.js'
 import { connect } from '../../../cli/target.js'
+import { durationMs } from '../../../model/labels/parsers.js'
 
 const defaultImage = followedImage(systemImages.traefik)
 
@@ -145,7 +146,7 @@ function subnets(text: string): string {
 }
 
 function timeout(text: string): number {
-  const nanos = /^(\d+[hms])+$/.test(text) ? parseDuration(text) : 0
+  const nanos = (durationMs(text) ?? 0) * nanosPerMs
   if (nanos < second) throw new InvalidArgumentError('It must be a duration such as 90s, 10m or 1h.')
   return nanos
 }

@@ -47,7 +47,7 @@ test('a bad label is refused with an example, and changes nothing', async () => 
     'a.test',
     'a.test:0',
     'a.test:65536',
-    'A.test:80',
+    'a.test:80,A.test:81',
     '*.test:80',
     'a.*.test:80',
     '*a.b.test:80',

@@ -24,7 +24,7 @@ test('a bad cron label is refused with an example, and changes nothing', async (
     ['skep.cron', schedules, '"0 3 \\* \\* \\*"'],
     ['skep.cron.timezone', ['', 'Berlin'], 'Europe/Berlin'],
     ['skep.cron.overlap', ['allow'], 'skip or replace'],
-    ['skep.cron.catch-up', ['0s', '1d'], '10m'],
+    ['skep.cron.catch-up', ['0s', '1y'], '10m'],
     ['skep.cron.timeout', ['0', '-1h'], '10m'],
   ] as const) {
     for (const value of values) {

@@ -69,7 +69,7 @@ const unreadable: Readonly<Record<string, readonly string[]>> = {
   pid: ['', 'container:x', 'private'],
   privileged: ['', 'yes', '1'],
   'security-opt': ['', 'seccomp=/etc/profile.json', 'label=disable,', 'label', 'unconfined'],
-  'shm-size': ['', '0', '-1', '1x', 'm', '64 m'],
+  'shm-size': ['', '0', '-1', '1x', 'm', '64 m b'],
 }
 
 for (const [label, values] of Object.entries(unreadable)) {
