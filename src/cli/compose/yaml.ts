@@ -8,13 +8,29 @@ import { formatLimit, limits } from '../../model/limits.js'
 
 /**
  * Cached, because a command reads its project several times: for its name, for a service, and as a whole.
- * @throws {ComposeError} for a file beyond the limits. Syntax errors are in the documents.
+ * @throws {ComposeError} for a file beyond the limits, and for most syntax errors. The others are in the documents.
  */
 export const parseYaml = memoize((text: string, file: string) => {
   const lines = new LineCounter()
   const composer = new Composer({ schema: 'failsafe', uniqueKeys: false })
+  // The library would keep every error, with its stack, and a file can have millions. It has no option to stop early.
+  let first: ComposeError | undefined
+  Object.assign(composer, {
+    onError(source: ErrorSource, _code: string, message: string, isWarning = false) {
+      if (isWarning) return
+      first ??= new ComposeError(message, [], { file, line: lines.linePos(offsetOf(source)).line })
+      throw first
+    },
+  })
   return { lines, documents: [...composer.compose(parseSyntax(text, file, lines))] }
 })
+
+type ErrorSource = number | readonly [start: number, ...others: number[]] | { readonly offset: number }
+
+function offsetOf(source: ErrorSource): number {
+  if (typeof source === 'number') return source
+  return 'offset' in source ? source.offset : source[0]
+}
 
 function* parseSyntax(text: string, file: string, lines: LineCounter): Generator<CST.Token> {
   const parser = new Parser(lines.addNewLine)
@@ -28,7 +44,10 @@ function* parseSyntax(text: string, file: string, lines: LineCounter): Generator
       throw refusal(`exceeds the limit of ${formatLimit(limits.yamlTokens)}: split the file`)
     // Besides the levels, the stack holds the document, its top mapping and a scalar.
     if (parser.stack.length > limits.projectDepth.max + 3) throw refusal(describeTooDeep('YAML'))
-    yield* parser.next(token)
+    for (const parsed of parser.next(token)) {
+      if (parsed.type === 'error') throw refusal(parsed.message)
+      yield parsed
+    }
   }
   yield* parser.end()
 }
