@@ -26,6 +26,15 @@ export interface Project {
 export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' | 'envFiles' | 'profiles'> {
   /** All words that occur in the Compose files. A variable whose name is not among them is not used by those files. */
   readonly words: ReadonlySet<string>
+  readonly variables: ProjectVariables
+}
+
+/** The names of the variables that a project's files use. */
+export interface ProjectVariables {
+  /** Those that are neither unset nor empty. */
+  readonly filled: readonly string[]
+  /** Returns those that a service needs, and that are unset and have no default. */
+  readonly listUnset: (key: string) => readonly string[]
 }
 
 /** Returns a file's content, or undefined if it does not exist. @throws {DirectoryError} for a directory. */

@@ -2,6 +2,7 @@
 // CLI for `skep deploy`, and on a manager for a project that is sent to the API.
 import { relative } from 'node:path'
 import { readNodeInfo } from '../client/ssh-endpoint.js'
+import type { UnsetVariables } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { toStack, type Stack } from '../compose/stack/stack.js'
 import type { Project } from '../compose/project.js'
@@ -35,6 +36,7 @@ export interface Preparation extends ImageUser {
     readonly selected?: readonly string[]
     /** The keys of the services that get new containers even without a change. */
     readonly recreated?: readonly string[]
+    readonly unsetVariables?: readonly UnsetVariables[]
   }
   /**
    * True if the user has the `deploy` role. Such a "deployer" may use neither the files nor the engine of a manager.

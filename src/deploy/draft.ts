@@ -82,7 +82,7 @@ export function applyEdit(
 /** Returns the stack that the swarm receives for a draft. */
 export function buildStack(
   { services, secrets, configs, dataNodes }: StackDraft,
-  { written, current, project: { model, inactive } }: DeployContext,
+  { written, current, options: { unsetVariables = [] }, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
   const all = [...written.services, ...current]
   const ordered = services.map((spec) =>
@@ -102,6 +102,7 @@ export function buildStack(
     secrets,
     configs,
     dataNodes,
+    ...(unsetVariables.length > 0 && { unsetVariables }),
     composeServices: services.map(toComposeService),
     services: ordered.map(withLocalDataLabels),
   }

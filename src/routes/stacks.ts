@@ -351,6 +351,7 @@ function fillInDefaults(body: StackBody): StackSpec {
     })),
     untouched: body.untouched ?? [],
     sources: body.sources ?? [],
+    ...(body.unsetVariables && { unsetVariables: body.unsetVariables }),
   }
 }
 

@@ -40,6 +40,8 @@ export interface EnvScope {
   readonly variables: Map<string, string>
   readonly size: ProjectSize
   readonly onUnset: (variable: UnsetVariable) => void
+  /** Called for a line that has only a name, if that variable is unset. */
+  readonly onSkipped?: (name: string) => void
 }
 
 const escapes: Readonly<Record<string, string>> = {
@@ -84,6 +86,7 @@ export function parseEnvFile(file: string, text: string, scope: EnvScope): void 
     const { value, length } =
       assign === undefined ? { value: outer(key), length: 0 } : readValue(rest, any, missing)
     if (value !== undefined) variables.set(key, value)
+    else scope.onSkipped?.(key)
     size.add(1, 0)
     skip(length)
   }
@@ -123,7 +126,11 @@ function readValue(
  * Behaviour: docker/cli pkg/kvfile.
  * @throws {ComposeError} for an invalid name.
  */
-export function parseRawEnvFile(file: string, text: string, { lookup, variables, size }: EnvScope): void {
+export function parseRawEnvFile(
+  file: string,
+  text: string,
+  { lookup, variables, size, onSkipped }: EnvScope,
+): void {
   const outer = countingLookup(lookup, size)
   size.add(1, text.length)
   for (const [index, written] of text.split(/\r?\n/).entries()) {
@@ -132,6 +139,7 @@ export function parseRawEnvFile(file: string, text: string, { lookup, variables,
     const [name = '', value = outer(name)] = line.split(/=(.*)/s)
     if (!/^[^\s\0]+$/.test(name)) throw new ComposeError(noAssignment, [], { file, line: index + 1 })
     if (value !== undefined) variables.set(name, value)
+    else onSkipped?.(name)
     size.add(1, 0)
   }
 }

@@ -17,6 +17,7 @@ import {
   asText,
   asTexts,
   type Mapping,
+  type Path,
   type Rewrite,
   type Value,
 } from '../../compose/tree.js'
@@ -36,6 +37,7 @@ import { interpolate, type Lookup } from './interpolate.js'
 import { mergeLayers, type MergeContext } from './layers.js'
 import { absolutePaths, defaultPaths } from './paths.js'
 import type { ProjectReader } from './reader.js'
+import type { VariableUses } from './variable-uses.js'
 
 /** The context in which the files of one project are loaded. */
 export interface LoadContext {
@@ -48,6 +50,7 @@ export interface LoadContext {
   readonly including: readonly string[]
   /** Gets the refusal of each command with a shell operator. It applies only if an active service keeps that command. */
   readonly cutCommands: Map<string, ComposeError>
+  readonly uses: VariableUses
   readonly warn: (text: string) => void
 }
 
@@ -70,27 +73,31 @@ export function loadFiles(files: readonly string[], context: LoadContext): Layer
   const merged = mergeLayers(layers, merging, checkProject)
   checkServiceCount(merged)
   const withPaths = applyRules(merged, defaultPaths(directory))
-  return applyRules(withPaths, fromVariables(countingLookup(lookup, reader.size)))
+  return applyRules(withPaths, fromVariables(countingLookup(context.uses.observe(lookup), reader.size)))
 }
 
 /** Returns a layer for each YAML document of a file: interpolated, validated, in long syntax and with absolute paths. */
 function loadDocuments(file: string, context: LoadContext): readonly Layer[] {
-  const { reader, directory, cutCommands, warn } = context
+  const { reader, directory, cutCommands, uses, warn } = context
   const text = reader.text(file)
   if (text === undefined) throw new ComposeError(`cannot find ${file}`)
-  const lookup = countingLookup(context.lookup, reader.size)
-  const warnOfUnset = (name: string) => warn(describeUnset(name, file))
+  const lookup = countingLookup(uses.observe(context.lookup), reader.size)
+  const reportAt = (path: Path) => (name: string) => {
+    uses.noteUnset(name, path)
+    warn(describeUnset(name, file))
+  }
   const documents = parseDocuments(file, text, reader.size, warn)
   reader.countDocuments(Math.max(documents.length, 1), file)
 
   return documents.map((written) => {
     checkServiceCount(written)
-    const layer = rewriteLayer(written, (value) =>
-      typeof value === 'string' ? interpolate(value, lookup, warnOfUnset) : value,
+    const layer = rewriteLayer(written, (value, path) =>
+      typeof value === 'string' ? interpolate(value, lookup, reportAt(path)) : value,
     )
     checkFile(layer)
     countPortRanges(layer, reader.size)
     const long = applyRules(layer, longForms)
+    uses.noteExtends(long)
     for (const cut of findCutCommands(long)) cutCommands.set(cut.command, refuseCutCommand(cut, written))
     return applyRules(long, absolutePaths(directory, context.lookup('HOME')))
   })
@@ -114,7 +121,7 @@ function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
 }
 
 function loadIncludedProject(item: Value, file: string, context: LoadContext): Layer {
-  const { directory, reader, warn } = context
+  const { directory, reader, uses, warn } = context
   const settings = isMapping(item) ? item : { path: item }
   const resolvePaths = (key: string) => asTexts(settings[key]).map((path) => posix.resolve(directory, path))
 
@@ -129,7 +136,10 @@ function loadIncludedProject(item: Value, file: string, context: LoadContext): L
   const envFiles =
     namedEnvFiles.length > 0 ? namedEnvFiles : listStandardEnvFiles(projectDirectory, reader.readFile)
   const own = createLookup(
-    readEnvFiles(envFiles, context.lookup, reader, (unset) => reportUnset(unset, warn)),
+    readEnvFiles(envFiles, uses.observe(context.lookup), reader, (unset) => {
+      reportUnset(unset, warn)
+      uses.noteUnsetInEnvFile(unset)
+    }),
   )
   const lookup: Lookup = (name) => context.lookup(name) ?? own(name)
   const project = loadFiles(files, { ...context, directory: projectDirectory, lookup, including })

@@ -27,6 +27,7 @@ import { checkReferences, withoutUnused } from '../../compose/references.js'
 import { getValueAt, type Value } from '../../compose/tree.js'
 import { getProjectDirectory, parseLayers, resolveProjectName } from './project-name.js'
 import { ProjectReader } from './reader.js'
+import { VariableUses } from './variable-uses.js'
 
 /**
  * Reads a project as Docker Compose does.
@@ -47,7 +48,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const chosenProfiles = source.profiles.length > 0 ? source.profiles : profilesFromEnv
 
   const context = startLoading(source, environment, warn)
-  const { reader, lookup, cutCommands } = context
+  const { reader, cutCommands, uses } = context
   const { tree, positions } = loadFiles(files, context)
   // Collects every word of the files, to tell later which variables of an env file the project may use.
   const words = new Set<string>()
@@ -65,7 +66,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   for (const [key, service] of Object.entries(complete.services)) {
     if (hasProfile(service, profiles)) {
       const path = ['services', key, 'env_file']
-      const loaded = withLocation(path, positions, () => readServiceFiles(service, lookup, reader, onUnset))
+      const loaded = withLocation(path, positions, () => readServiceFiles(key, service, context))
       active.set(key, loaded)
     } else {
       inactive.set(key, service)
@@ -80,13 +81,25 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
 
   const hasExplicitName = source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name']
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
-    const fileVariables = readEnvFiles([path], createLookup(variables), new ProjectReader(readFile))
+    const fileVariables = readEnvFiles(
+      [path],
+      uses.observe(createLookup(variables)),
+      new ProjectReader(readFile),
+      (unset) => uses.noteUnsetInEnvFile(unset),
+    )
     return { path, variables: Object.keys(fileVariables).filter((name) => words.has(name)) }
   })
   const namesFiles = source.namesFiles ?? true
   return {
     model: withoutUnused(model),
-    inputs: { files, namesFiles, envFiles, profiles: chosenProfiles.filter(Boolean), words },
+    inputs: {
+      files,
+      namesFiles,
+      envFiles,
+      profiles: chosenProfiles.filter(Boolean),
+      words,
+      variables: uses.summarize(model),
+    },
     directory,
     isNamedAfterDirectory: !hasExplicitName,
     positions,
@@ -107,6 +120,7 @@ function startLoading(
     directory: getProjectDirectory(source),
     including: [],
     cutCommands: new Map(),
+    uses: new VariableUses(),
     warn,
   }
 }
@@ -164,12 +178,10 @@ function hasProfile({ profiles = [] }: ServiceModel, chosen: readonly string[]):
  * Loads a service's `env_file` and `label_file`. The service's own `environment` and `labels` take precedence.
  * @throws {Error} if a required file is missing.
  */
-function readServiceFiles(
-  service: ServiceModel,
-  lookUpInProject: Lookup,
-  reader: ProjectReader,
-  onUnset: EnvScope['onUnset'],
-): ServiceModel {
+function readServiceFiles(key: string, service: ServiceModel, context: LoadContext): ServiceModel {
+  const { reader, uses, warn } = context
+  const lookUpInProject = uses.observe(context.lookup)
+  const noteUnset = (name: string) => uses.noteUnset(name, ['services', key])
   const { env_file: envFiles = [], label_file: labelFiles = [], ...others } = service
   const { environment: ownVariables = {}, labels: ownLabels = {} } = service
   const readRequired = (path: string): string => {
@@ -181,7 +193,11 @@ function readServiceFiles(
     lookup,
     variables: new Map(),
     size: reader.size,
-    onUnset,
+    onUnset(variable) {
+      reportUnset(variable, warn)
+      noteUnset(variable.name)
+    },
+    onSkipped: noteUnset,
   })
 
   const lookUpInService = createLookup(ownVariables)

@@ -33,6 +33,7 @@ import { fetchHistory } from './history.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
+import { describeVariables } from './variables.js'
 import { flagWording } from './wording.js'
 import { readGitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
@@ -99,9 +100,10 @@ export async function deploy(
   const message = readGitMessage(loaded.directory)
   await awaitDaemon(api, parseDurationMs(options.timeout))
   const isWhole = named.length === 0 && !options.keepsImages
-  const [{ isDeployer, images, user, environment }, source] = await Promise.all([
+  const [{ isDeployer, images, user, environment }, source, variables] = await Promise.all([
     getBuildEngine(api, options.buildOn),
     mustKeepSources(api, loaded, { ...options, selected, isWhole }),
+    describeVariables(api, loaded, selected),
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
   const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
@@ -120,6 +122,7 @@ export async function deploy(
         leaveData,
         selected,
         recreated,
+        unsetVariables: variables.unset,
         pull: options.pull === 'always',
         storesLater: apply === undefined,
       },
@@ -134,7 +137,8 @@ export async function deploy(
     // Do not prompt without a terminal, because Compose does not prompt either. The plan still shows its warning.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
     const applyOptions = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
-    const calls = specCalls(api, name, { ...stack, sources: [source] }, applyOptions, await message)
+    const sources = [{ ...source, ...variables.recorded }]
+    const calls = specCalls(api, name, { ...stack, sources }, applyOptions, await message)
     const code =
       apply === undefined
         ? await applyStack(api, name, calls, applyOptions)

@@ -1,5 +1,5 @@
 import type { Dependency } from '../../model/stacks/dependencies.js'
-import type { ComposeService, StackSource } from '../../model/objects.js'
+import type { ComposeService, StackSource, UnsetVariables } from '../../model/objects.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
@@ -24,6 +24,7 @@ export interface Stack {
   readonly composeServices?: readonly ComposeService[]
   /** The Compose files and profiles that the stack was deployed from. */
   readonly sources?: readonly StackSource[]
+  readonly unsetVariables?: readonly UnsetVariables[]
   /** For some mounts, the node that has or must get their data. */
   readonly dataNodes?: readonly DataNode[]
   /** The names of the project's services that `services` leaves out, and that stay as they are. */

@@ -5,6 +5,7 @@ import type { RotationStep } from '../../model/cluster/key-rotation.js'
 import type {
   ComposeService,
   StackSource,
+  UnsetVariables,
   Acknowledgement,
   BackupTarget,
   Cluster,
@@ -36,6 +37,7 @@ export interface StackSpec {
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
   readonly sources?: readonly StackSource[]
+  readonly unsetVariables?: readonly UnsetVariables[]
   readonly dataNodes?: readonly DataNode[]
   /** The names of other services of the stack, which this deployment neither updates nor prunes. */
   readonly untouched?: readonly string[]

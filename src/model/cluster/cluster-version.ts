@@ -34,6 +34,9 @@ export interface FeatureGate {
 
 export const crashesFeature: FeatureGate = { since: 2, title: 'the list of crashes', tables: ['crashes'] }
 
+/** Older managers refuse a stack with these fields, so `skep` asks for the cluster version first. */
+export const variablesFeature: FeatureGate = { since: 3, title: 'the variables of a deployment' }
+
 /** The tables and writes added after the first release. */
 export const features: readonly FeatureGate[] = [
   crashesFeature,

@@ -36,7 +36,7 @@ export interface Deployment extends Meta {
   readonly sources?: readonly StackSource[]
 }
 
-/** The files and profiles from which `skep` has deployed services. Only `skep` interprets them. */
+/** The files and profiles from which `skep` has deployed services. Only `skep` interprets the paths. */
 export interface StackSource {
   readonly serviceNames: readonly string[]
   /** The project's directory on the machine that has deployed. The paths of the files are relative to it. */
@@ -50,6 +50,14 @@ export interface StackSource {
   /** The env files, each with the names of those of its variables that the Compose files use. */
   readonly envFiles: readonly { readonly path: string; readonly variables: readonly string[] }[]
   readonly profiles: readonly string[]
+  /** The names of the variables that the files use, and that had a value. */
+  readonly variables?: readonly string[]
+}
+
+/** The variables that a service's files use without a default, and that the deploying client lacks. */
+export interface UnsetVariables {
+  readonly serviceName: string
+  readonly names: readonly string[]
 }
 
 /** Remembers which Compose files a removed stack came from, until it is deployed again. The ID is the stack's name. */

@@ -74,8 +74,11 @@ const StackSourceSchema = requestStruct(
       'The env files, in their order.',
     ),
     profiles: list(text('Name of a profile.'), 'The active profiles.'),
+    variables: optional(
+      list(text('Name of a variable.'), 'The variables that the files use, and that have a value.'),
+    ),
   },
-  'The files that services were deployed from. The swarm only stores them. `skep` stops if a later command leaves one out.',
+  'The files that services were deployed from. `skep` stops if a later command leaves one out.',
 )
 
 /** `compose-model.ts` describes the members, and `src/compose` checks them. */
@@ -124,6 +127,19 @@ const StackSpecSchema = requestStruct(
       list(
         StackSourceSchema,
         'The files of the services. A service that none of them names keeps its source.',
+      ),
+    ),
+    unsetVariables: optional(
+      list(
+        requestStruct(
+          'UnsetVariables',
+          {
+            serviceName: text('Name of a service of the stack.'),
+            names: list(text('Name of a variable.'), 'The variables.'),
+          },
+          'The variables that the files of a service use without a default, and that are unset.',
+        ),
+        'The swarm refuses the stack if the last deployment had one of these in the `variables` of its sources.',
       ),
     ),
     dataNodes: optional(

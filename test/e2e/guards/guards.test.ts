@@ -3,11 +3,12 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { needs } from '../../lib/needs.js'
+import { deploymentGuards } from './deployments.js'
 import { clients, Scene, type Guard } from './guard.js'
 import { labelGuards } from './labels.js'
 import { removalGuards } from './removal.js'
 
-const guards: readonly Guard[] = [labelGuards, removalGuards].flat()
+const guards: readonly Guard[] = [deploymentGuards, labelGuards, removalGuards].flat()
 
 suite('guards', { skip: needs('cli', 'docker-py') }, () => {
   let shared: TestCluster

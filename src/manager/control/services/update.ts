@@ -42,6 +42,7 @@ import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } fro
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, checkPortsStayLimited, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/services/update-state.js'
+import { checkServiceVariables } from '../variables.js'
 import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
 type Args = WriteArgs<'updateService'>
@@ -63,6 +64,7 @@ export async function updateService(context: ControlContext, args: Args): Promis
   return changeOrPreview(context, args.dryRun, (tx) => {
     const before = tx.services.get(id)?.spec
     changeService(tx, { ...args, id, spec })
+    if (before !== undefined && args.rollback === 'none') checkServiceVariables(spec, before)
     if (before !== undefined) endWaitOnRequest(tx, findService(tx, id), before)
     admitService(parts, tx, id, before)
   })

@@ -35,6 +35,7 @@ import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
+import { checkStackVariables } from '../variables.js'
 import { writeOrPreview } from '../dry-run.js'
 
 type Args = WriteArgs<'deployStack'>
@@ -64,6 +65,7 @@ function hashChanges(changes: readonly StackChange[]): string {
 function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<StackChange> {
   const { name, stack, prune, leaveData = [] } = args
   checkLabelled(name, stack)
+  if (args.rollbackTo === undefined) checkStackVariables(tx, name, stack)
   checkVolumes(tx, name, stack.services)
   const stackServices = tx.services.by('stack', name)
   const offLimits = stackServices.filter(({ spec }) => isOffLimits(tx, spec)).map(({ spec }) => spec.Name)

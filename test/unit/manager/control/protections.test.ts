@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { aSpec, Fixture } from './fixture.js'
 
 test('a service that has a misspelt label stays manageable, but gets no other', async () => {
@@ -38,4 +39,27 @@ test('a port that gets another number keeps its address', async () => {
   await assert.rejects(fixture.update(db, publishing('5432=127.0.0.1', 5433)), /5432\/tcp .* would open/)
   await fixture.update(db, publishing('5433=127.0.0.1', 5433))
   await fixture.update(db, publishing('5433=127.0.0.1', 5433, 80))
+})
+
+test('a deployment needs the variables of the last one', async () => {
+  const fixture = new Fixture()
+  const deploy = (key: string, variables: string[], names: string[], more: object = {}) => {
+    const serviceName = `shop_${key}`
+    const source = { directory: '/', files: [], namesFiles: false, envFiles: [], profiles: [] }
+    const services = [aSpec({ Name: serviceName, Labels: { [stackLabel]: 'shop' } })]
+    const sources = [{ ...source, serviceNames: [serviceName], variables }]
+    const stack = { networks: [], configs: [], secrets: [], dependencies: [], services, sources }
+    return fixture.deployStack({ ...stack, unsetVariables: [{ serviceName, names }] }, more)
+  }
+  const refusal = /had the variable PW, which is now unset/
+  await deploy('db', ['PW'], ['NEVER'])
+  await assert.rejects(deploy('db', [], ['PW', 'NEVER'], { dryRun: true }), refusal)
+  await assert.rejects(deploy('renamed', [], ['PW']), refusal)
+  await deploy('web', [], [])
+  await assert.rejects(deploy('db', [], ['PW']), refusal)
+
+  await fixture.control.removeStack({ name: 'shop', dryRun: false, withVolumes: false })
+  await assert.rejects(deploy('db', [], ['PW']), refusal)
+  await deploy('db', [], [])
+  await deploy('db', [], ['PW'])
 })
