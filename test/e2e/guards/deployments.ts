@@ -50,4 +50,27 @@ const passedVariable: Guard = {
     assert.match(await inspect(scene, `${scene.name}_db`), /"Spec".*?"Env":\["PW=hunter2"\]/),
 }
 
-export const deploymentGuards: readonly Guard[] = [shellVariables, passedVariable]
+const live = { 'skep.backup': '@daily', 'skep.backup.mode': 'live' }
+const dataMount = 'data:/var/lib/postgresql/data'
+const database = {
+  services: { db: { image: 'postgres', volumes: [dataMount], deploy: { labels: live } } },
+  volumes: { data: {} },
+}
+
+const liveBackup: Guard = {
+  name: 'a live backup of a database is refused',
+  prepare: async (scene) => scene.write('compose.yaml', database),
+  attempts: {
+    docker: (scene) => scene.docker(`stack deploy --detach -c compose.yaml ${scene.name}`),
+    'docker-py': (scene) =>
+      scene.python(
+        `client.services.create('postgres', name='${scene.name}_db', mounts=['${dataMount}'], labels=${JSON.stringify(live)})`,
+      ),
+    api: (scene) => scene.api('POST', `/skep/v1/stacks/${scene.name}`, database),
+    skep: (scene) => scene.skep('deploy'),
+  },
+  refusal: /corrupt copy of the database/,
+  check: async (scene) => assert.match((await scene.api('GET', `/services/${scene.name}_db`)).text, /^404/),
+}
+
+export const deploymentGuards: readonly Guard[] = [shellVariables, passedVariable, liveBackup]

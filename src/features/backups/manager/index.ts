@@ -12,6 +12,7 @@ import { findFailoverProblems } from './failover-problems.js'
 import { fetchFiles } from './fetch-files.js'
 import { backupKeyPart } from './keys.js'
 import { createLeaseLoop, renewLeases } from './leases.js'
+import { checkLiveBackup, findLiveDatabaseWarnings } from './live-databases.js'
 import { findBackupProblems, findGrowthWarnings, findResticWarnings } from './problems.js'
 import { restoreLoop } from './restore-loop.js'
 import { createRestore, startBackup, writeBackupTarget } from './writes.js'
@@ -31,7 +32,10 @@ export const backupsOnManager: ManagerPart = {
       return repeatable(() => renewLeases(manager.store, requireNode(caller).nodeId, secured))
     }),
   ],
-  admitService: (_tx, { spec }) => checkBackupLabels(spec),
+  admitService(tx, { spec }, before) {
+    checkBackupLabels(spec)
+    checkLiveBackup(tx, spec, before)
+  },
   writes: (context) => ({
     async setBackupTarget(args) {
       if (args.target !== undefined) await checkWitnessCredentials(context, args.target)
@@ -44,7 +48,12 @@ export const backupsOnManager: ManagerPart = {
     const { problems, warnings } = findFailoverProblems(facts)
     return {
       problems: [...findBackupProblems(facts), ...problems],
-      warnings: [...findResticWarnings(facts.view), ...findGrowthWarnings(facts.view), ...warnings],
+      warnings: [
+        ...findResticWarnings(facts.view),
+        ...findGrowthWarnings(facts.view),
+        ...findLiveDatabaseWarnings(facts.view),
+        ...warnings,
+      ],
     }
   },
   fetchFiles,

@@ -14,7 +14,6 @@ import {
 } from '../../../manager/data/copies.js'
 import { getReplicaVersion, findDeclaringSpec } from '../../../manager/data/mounts.js'
 import {
-  parseBackupRules,
   isLeftOut,
   getRepository,
   swarmJobId,
@@ -46,6 +45,7 @@ import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 import { noBoundary } from '../../../env/error-boundary.js'
+import { getSafeBackupRules } from './live-databases.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -165,7 +165,7 @@ export function findCopiesToLock(
 export function listBackupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
   const data = listReplicaData(view, tryKey).flatMap(
-    (data) => tryKey(data.replica, () => dataPlan(data)) ?? [],
+    (data) => tryKey(data.replica, () => dataPlan(view, data)) ?? [],
   )
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
@@ -176,8 +176,8 @@ export function listBackupPlans(view: View, tryKey = noBoundary): readonly Backu
   return [...saves, ...checks]
 }
 
-function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan | undefined {
-  const rules = parseBackupRules(service.spec.Labels)
+function dataPlan(view: View, { replica: id, service, copies: all }: ReplicaData): DataPlan | undefined {
+  const rules = getSafeBackupRules(view, service.spec)
   const repository = getRepository(service.spec.Name, getStackName(service))
   const copies = all.filter((copy) => !isLeftOut(service, id, copy))
   if (rules === undefined || copies.length === 0) return undefined

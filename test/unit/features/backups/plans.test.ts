@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
+import { findLiveDatabaseWarnings } from '../../../../src/features/backups/manager/live-databases.js'
 import { mustBeLost } from '../../../../src/features/backups/manager/survivors.js'
 import { restrictedView } from '../../../../src/manager/access/restricted-view.js'
 import { createControl } from '../../../../src/manager/control/index.js'
@@ -410,4 +411,35 @@ test('the backups of a service that the swarm lacks are found once it is deploye
   await create('shop_db', ['data'])
   await place('shop_db.1', 'a', ['data'])
   assert.equal(findBackup(store.view, 'data', '').id, 'shop_db.1')
+})
+
+test('a database gets no live backup', async () => {
+  const { store, view, control, create, place } = await setUp()
+  const live = { ...saved, 'skep.backup.mode': 'live' }
+  const mounting = (volumes: Record<string, string>, Labels: Record<string, string>): ServiceSpec => {
+    const Mounts = Object.entries(volumes).map(([Source, Target]) => ({ Type: 'volume', Source, Target }))
+    return { Labels, TaskTemplate: { ContainerSpec: { Image: 'app', Mounts } } }
+  }
+  const refusal = /live would make a corrupt copy of the database in \//
+  const pg = '/var/lib/postgresql/data'
+  for (const path of [`${pg}/`, '/var/lib/mysql', '/data/db', '/bitnami/mariadb', '/var/lib/clickhouse'])
+    await assert.rejects(create('shop_db', [], mounting({ data: path }, live)), refusal, path)
+
+  const dumps = '/var/lib/postgresql/dumps'
+  const dumping = { ...live, 'skep.backup.before': 'pg_dump', 'skep.backup.paths': dumps }
+  const { id } = await create('shop_db', [], mounting({ data: pg, dumps }, dumping))
+  await assert.rejects(create('shop_saver', [], mounting({ data: '/files' }, live)), refusal)
+  await create('shop_saver', [], mounting({ dumps: '/files' }, live))
+
+  // An earlier build has accepted this spec.
+  const stored = view.services.get(id) ?? assert.fail()
+  const spec = { ...stored.spec, ...mounting({ data: pg }, live) }
+  await store.update((tx) => void tx.update('services', id, { spec }))
+  const { version } = view.services.get(id) ?? assert.fail()
+  const scaled = { ...spec, Mode: { Replicated: { Replicas: 0 } } }
+  await control.updateService({ id, version, spec: scaled, registryAuthFrom: 'spec', rollback: 'none' })
+  await place('shop_db.1', 'a', ['data'])
+  const plan = listBackupPlans(view).find((plan) => plan.id === 'shop_db.1')
+  assert.equal(plan?.kind === 'data' && plan.rules.mode, 'pause')
+  assert.match(findLiveDatabaseWarnings(view)[0]?.text ?? '', /^shop_db .* may be corrupt/)
 })
