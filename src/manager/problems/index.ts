@@ -19,6 +19,7 @@ import { withDeployment } from './deployments.js'
 import { findEncryptionProblems } from './encryption.js'
 import { findNodeConditions } from './node-conditions.js'
 import { findKeyProblems } from './keys.js'
+import { findIgnoredLabelWarnings } from './labels.js'
 import { loopProblem, findLoopProblems } from './loop-errors.js'
 import {
   listSilentManagers,
@@ -133,6 +134,7 @@ function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings>
   checkEachService((service) => ({ problems: findServiceProblems(facts, service) }))
 
   checkEachService((service) => ({ warnings: findReplacedDataWarnings(facts, service) }))
+  checkEachService((service) => ({ warnings: findIgnoredLabelWarnings(service) }))
   checkSwarm(() => ({ warnings: findStoppingWarnings(view) }))
   checkSwarm(() => ({ warnings: findExpiryWarnings(facts) }))
   checkSwarm(() => ({ warnings: findUnfinishedJoinWarnings(facts) }))

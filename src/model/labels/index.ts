@@ -103,7 +103,7 @@ function explainPlace(name: string, scope: LabelScope): string {
 }
 
 /** Says why a name that is not a label of this kind of object is refused. Undefined for the labels of other programs. */
-function explainIgnoredLabel(scope: LabelScope, name: string): string | undefined {
+export function explainIgnoredLabel(scope: LabelScope, name: string): string | undefined {
   const meant = findMeantName(name)
   if (meant === undefined) return undefined
   const { of: [rightScope, ...otherScopes] = [] } = labelDefinitions.get(meant) ?? {}

@@ -10,6 +10,7 @@ const namesByWords = new Map(Object.keys(labelTable).map((name) => [listWords(na
  */
 export function findMeantName(name: string): string | undefined {
   const plain = name.normalize('NFKC').replace(invisible, '').toLowerCase()
+  if (!plain.includes('skep')) return undefined
   return namesByWords.get(listWords(plain)) ?? (plain.startsWith('skep.') ? plain : undefined)
 }
 
