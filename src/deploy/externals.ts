@@ -13,7 +13,6 @@ const objectShape = new Shape(
   Type.Object({
     Scope: Type.Optional(Type.String()),
     Driver: Type.Optional(Type.String()),
-    ClusterVolume: Type.Optional(Type.Unknown()),
   }),
 )
 
@@ -36,8 +35,6 @@ const checks = {
   async volumes(api, name, mountTypes) {
     if (name.includes('{{')) return undefined
     const found = await find(api, 'volumes', name)
-    if (found?.ClusterVolume !== undefined && mountTypes.includes('volume'))
-      return `volume ${name} is a cluster volume; mount it with 'type: cluster', or the task gets an empty local volume`
     if (found !== undefined) return undefined
     if (mountTypes.includes('cluster'))
       return `cluster volume ${name} does not exist; create it with ${quoteCommand(argv('docker volume create --driver PLUGIN --type mount', name))}`

@@ -133,7 +133,7 @@ ${kind}: { xx: { external: true, name: ${name} } }`),
   await assert.rejects(check('configs', 'gone'), /:2: configs.xx: .* 'docker config create gone FILE'/)
 })
 
-test('an external cluster volume needs a mount of its type', async () => {
+test('an external cluster volume must exist', async () => {
   const json = (_: string, path: string) =>
     path === '/volumes/there'
       ? Promise.resolve({ ClusterVolume: {} })
@@ -145,10 +145,6 @@ test('an external cluster volume needs a mount of its type', async () => {
 volumes: { xx: { external: true, name: ${name} } }`),
     )
   await check('cluster', 'there')
-  await assert.rejects(
-    check('volume', 'there'),
-    /volume there is a cluster volume; mount it with 'type: cluster'/,
-  )
   await assert.rejects(check('cluster', 'gone'), /'docker volume create --driver PLUGIN --type mount gone'/)
 })
 

@@ -13,7 +13,12 @@ import type { WriteArgs } from '../interface.js'
 import { scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { resolveNetworks } from './resolve-networks.js'
-import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
+import {
+  checkClusterVolumeMounts,
+  checkIngressPresent,
+  checkNoIngressAttachment,
+  checkPortConflicts,
+} from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
 
@@ -74,6 +79,7 @@ export function addService(
   checkReferencesExist(tx, spec)
   mustAllowOptions(tx, spec)
   checkDeclaredData(spec)
+  checkClusterVolumeMounts(tx, spec, findOriginService(tx, spec)?.spec)
   tx.create('services', {
     id,
     spec,

@@ -38,7 +38,12 @@ import { forcesUnscheduledJob, scheduleJob } from './cron.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { keepComplete, rollBackTo, updateTo } from './release.js'
 import { resolveNetworks } from './resolve-networks.js'
-import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
+import {
+  checkClusterVolumeMounts,
+  checkIngressPresent,
+  checkNoIngressAttachment,
+  checkPortConflicts,
+} from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, checkPortsStayLimited, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/services/update-state.js'
@@ -115,6 +120,7 @@ export function changeService(
   if (!isDeepStrictEqual(spec.EndpointSpec, service.spec.EndpointSpec)) checkPorts(tx, spec, id)
   checkNetworksMigrated(service.spec, spec)
   checkReferencesExist(tx, spec)
+  checkClusterVolumeMounts(tx, spec, service.spec)
   if (getServiceMode(spec) !== getServiceMode(service.spec)) {
     throw clusterError('Unimplemented', 'service mode change is not allowed')
   }

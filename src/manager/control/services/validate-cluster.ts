@@ -1,5 +1,5 @@
 import { foreignService } from '../../../model/access/visibility.js'
-import { badSpec, clusterError } from '../../../model/errors.js'
+import { badField, badSpec, clusterError } from '../../../model/errors.js'
 import { listPortsInUse } from '../../policy/ports-in-use.js'
 import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
@@ -21,6 +21,29 @@ export function checkNoIngressAttachment(view: View, spec: ServiceSpec): void {
         `Service cannot be explicitly attached to the ingress network ${JSON.stringify(network.spec.Name)}`,
       )
     }
+  }
+}
+
+/**
+ * Refuses a new mount of the type `volume` that names a cluster volume, because each node would create an empty local
+ * volume of that name.
+ * @throws {SwarmError} InvalidArgument.
+ */
+export function checkClusterVolumeMounts(view: View, spec: ServiceSpec, before: ServiceSpec = {}): void {
+  const listVolumes = ({ TaskTemplate: task }: ServiceSpec) =>
+    (task?.ContainerSpec?.Mounts ?? []).flatMap(({ Type, Source = '' }) => (Type === 'volume' ? Source : []))
+  const known = new Set(listVolumes(before))
+  for (const name of listVolumes(spec)) {
+    if (
+      known.has(name) ||
+      !view.volumes.by('name', name.toLowerCase()).some(({ spec }) => spec.Name === name)
+    )
+      continue
+    throw badField(
+      'TaskTemplate.ContainerSpec.Mounts',
+      'ContainerSpec',
+      `volume ${name} is a cluster volume: mount it with the type cluster, or the task gets an empty local volume`,
+    )
   }
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { findIgnoredLabelWarnings } from '../../../../src/manager/problems/labels.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { aSpec, Fixture } from './fixture.js'
@@ -13,6 +14,7 @@ test('a service that has a misspelt label stays manageable, but gets no other', 
   await assert.rejects(fixture.update(web, spec), /misspelt/)
   await fixture.write((tx) => tx.update('services', web.id, { spec }))
 
+  assert.match(findIgnoredLabelWarnings(fixture.service(web.id))[0]?.text ?? '', /write skep.http.allow$/)
   await fixture.update(web, { ...spec, Mode: { Replicated: { Replicas: 2 } } })
   await fixture.addService({ ...spec, Name: 'web-run', Labels: { 'skep.one-off': 'web' } })
   await assert.rejects(fixture.update(web, { ...spec, Labels: { ...Labels, 'Skep.lb': 'x' } }), /misspelt/)
@@ -62,4 +64,14 @@ test('a deployment needs the variables of the last one', async () => {
   await assert.rejects(deploy('db', [], ['PW']), refusal)
   await deploy('db', [], [])
   await deploy('db', [], ['PW'])
+})
+
+test('a cluster volume needs a mount of its type', async () => {
+  const fixture = new Fixture()
+  const ClusterVolumeSpec = { AccessMode: { MountVolume: {} } }
+  await fixture.control.createVolume({ options: { Name: 'data', Driver: 'csi', ClusterVolumeSpec } })
+  const mounting = (Type: string) => aSpec({}, { Mounts: [{ Type, Source: 'data', Target: '/data' }] })
+  await assert.rejects(fixture.addService(mounting('volume')), /data is a cluster volume/)
+  const web = await fixture.addService(mounting('cluster'))
+  await assert.rejects(fixture.update(web, mounting('volume')), /data is a cluster volume/)
 })
