@@ -83,7 +83,7 @@ export function parseReplicaCounts(
   text: string,
   earlier?: ReadonlyMap<string, number>,
 ): ReadonlyMap<string, number> {
-  const [, key, count] = /^(.+)=(\d{1,9})$/.exec(text) ?? []
+  const [, key, count] = /^(.+)=(\d{1,15})$/.exec(text) ?? []
   if (key === undefined) throw new InvalidArgumentError('Write it like web=3.')
   return new Map(earlier).set(key, Number(count))
 }

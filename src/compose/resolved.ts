@@ -1,15 +1,17 @@
 // Reads a Compose project that a client has sent to the API. The client has already resolved it with `docker compose
 // config`, because a manager can read neither the user's files nor the user's variables.
-import { limits } from '../model/limits.js'
+import { formatLimit, limits } from '../model/limits.js'
 import { describeCutCommand, findCutCommands } from './commands.js'
 import { completeModel } from './complete.js'
 import { rewriteLayer, applyRules, type Layer } from './layer.js'
 import { longForms } from './long-forms.js'
 import type { ComposeModel } from './model.js'
+import { countPortRanges } from './ports.js'
 import { ComposeError, Positions } from './positions.js'
 import type { Project } from './project.js'
 import { checkReferences, withoutUnused } from './references.js'
 import { checkProject, resolvedSchema } from './schema.js'
+import { checkServiceCount, ProjectSize } from './size.js'
 import {
   asMapping,
   isMapping,
@@ -36,7 +38,9 @@ export function readResolved(json: Value, stack: string): Project {
   const positions = new Positions()
   const sent = Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null))
   const written = applyRules(rewriteLayer({ tree: sent, positions, resets: [] }, unescaped), asWritten)
+  checkServiceCount(written)
   checkProject(written, resolvedSchema())
+  countPortRanges(written, new ProjectSize())
   if (sent['services'] === undefined)
     throw new ComposeError('is required', ['services'], undefined, 'missing')
   const warnings: string[] = []
@@ -62,7 +66,11 @@ export function readResolved(json: Value, stack: string): Project {
  * Turns `$$` back into `$`. Compose doubles each dollar sign, also in keys, so that its output is a valid Compose file.
  */
 const unescaped: Rewrite = (value, path) => {
-  if (path.length > maxDepth) throw new ComposeError('is nested too deeply', path.slice(0, 3))
+  if (path.length > maxDepth)
+    throw new ComposeError(
+      `is nested too deeply: the limit is ${formatLimit(limits.modelDepth)}`,
+      path.slice(0, 3),
+    )
   const plain = (text: string) => text.replaceAll('$$', '$')
   if (isMapping(value))
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [plain(key), item]))

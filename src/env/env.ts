@@ -18,6 +18,8 @@ export interface Env {
   randomInt(bound: number): number
   /** Returns `length` bytes from the system's CSPRNG. Seeded in tests. */
   randomBytes(length: number): Buffer
+  /** The size to which the JavaScript heap may grow. Absent if no limit is known. */
+  readonly heapLimitBytes?: number
   readonly log: Logger
   /** Records a duration for the metrics. */
   readonly measure: Measure

@@ -1,3 +1,4 @@
+import { getHeapStatistics } from 'node:v8'
 import type { Env } from './env.js'
 import type { Logger } from './log.js'
 import type { Measure } from './measure.js'
@@ -25,6 +26,7 @@ export function systemEnv(log: Logger, measure: Measure = () => undefined): Env 
     defer: setImmediate,
     randomInt: systemRandomInt,
     randomBytes: pooledRandomBytes,
+    heapLimitBytes: getHeapStatistics().heap_size_limit,
     log,
     measure,
   }

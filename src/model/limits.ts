@@ -69,11 +69,53 @@ export const limits = {
   },
   jsonDepth: { input: 'Nesting in a request', max: 1000, unit: 'levels' },
   modelDepth: { input: 'Nesting in a Compose model that is sent to the API', max: 64, unit: 'levels' },
+  modelBodyValues: { input: 'Such a model', max: 50_000, unit: 'JSON values' },
   modelValues: { input: 'The specs that such a model yields', max: 25_000, unit: 'JSON values' },
+  entryBytes: {
+    input: 'One write, such as a service or a whole deployment. It has room for about 6,000 published ports',
+    max: 1.5 * mebibytes,
+    unit: 'bytes',
+  },
+  replicas: { input: 'A service', max: 100_000, unit: 'replicas' },
+  jobTasks: { input: "A job's completions, and its concurrent tasks", max: 10_000, unit: 'tasks' },
+  swarmReplicas: {
+    input: 'All services and jobs together. A small service is accepted even then',
+    max: 200_000,
+    unit: 'replicas',
+  },
+  replicatedBytes: {
+    input: "A service's spec as JSON, multiplied by its replicas",
+    max: 128 * mebibytes,
+    unit: 'bytes',
+  },
+  specPairs: { input: "A service's variables, labels or container labels", max: 20_000, unit: 'entries' },
+  specItems: {
+    input:
+      "A service's mounts, networks, aliases, secrets, configs, constraints, placement preferences or generic resources",
+    max: 1000,
+    unit: 'entries',
+  },
   endpointBytes: {
-    input: 'The published ports of a service, as JSON. That is about 8,000 ports',
+    input: 'The published ports of a service, as JSON',
     max: 640 * kibibytes,
     unit: 'bytes',
+  },
+  specTemplateSteps: { input: "The templates in a service's spec", max: 20_000, unit: 'steps' },
+  payloadTemplateSteps: {
+    input: "The templates in a task's secrets and configs",
+    max: 100_000,
+    unit: 'steps',
+  },
+  logDriverBytes: { input: "The swarm's default log driver, as JSON", max: 4 * kibibytes, unit: 'bytes' },
+  nodeTasks: {
+    input: 'A node. A task with a large spec counts as several. Further tasks wait',
+    max: 10_000,
+    unit: 'tasks',
+  },
+  slotHistory: {
+    input: "A replica's history, whatever the swarm's settings say. Older tasks are deleted",
+    max: 1000,
+    unit: 'tasks',
   },
 } as const satisfies Readonly<Record<string, InputLimit>>
 

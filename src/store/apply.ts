@@ -1,5 +1,6 @@
+import { isDeepStrictEqual } from 'node:util'
 import { clusterError } from '../model/errors.js'
-import type { Meta, Revision, TableName, Tables, Task } from '../model/objects.js'
+import type { Meta, Revision, Service, TableName, Tables, Task } from '../model/objects.js'
 import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
 import { asWritten, upgrade } from './upgraded.js'
@@ -40,7 +41,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
         return buildCreation(tables, 'revisions', revision)
       }
       const task: Task = { version: index, spec: service.spec.TaskTemplate ?? {}, ...action.object }
-      return buildCreation(tables, 'tasks', task)
+      return buildCreation(tables, 'tasks', withSharedParts(task, service))
     }
     case 'update': {
       const before = tables[action.table].get(action.id)
@@ -67,6 +68,16 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
     default:
       return action satisfies never
   }
+}
+
+/** Replaces a decoded task's copies of its service's labels and endpoint with the originals, to save memory. */
+function withSharedParts(task: Task, { spec: { Labels }, endpoint }: Service): Task {
+  const isCopy = (part: unknown, original: unknown) => part !== original && isDeepStrictEqual(part, original)
+  let shared = task
+  if (Labels && isCopy(task.serviceAnnotations.labels, Labels))
+    shared = { ...shared, serviceAnnotations: { ...task.serviceAnnotations, labels: Labels } }
+  if (endpoint && isCopy(task.endpoint, endpoint)) shared = { ...shared, endpoint }
+  return shared
 }
 
 /** Stores `object` under `id`, or removes it if undefined. The caller ensures that its type matches the table. */

@@ -24,7 +24,7 @@ import { listLiveReleases } from '../model/services/releases.js'
 import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { getStackName } from '../model/stacks/stack.js'
-import { isLive, isServing, isStopping } from '../model/tasks/task-predicates.js'
+import { isAssigned, isDesired, isLive, isServing, isStopping } from '../model/tasks/task-predicates.js'
 import { referencesOf, slotKey } from './index-keys.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
 import { getNetworkOwnerName } from '../model/services/sidecars.js'
@@ -50,6 +50,11 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(formatPublishedPort)
+
+function getPhase(task: Task): 'stopping' | 'unassigned' | undefined {
+  if (isStopping(task)) return 'stopping'
+  return isDesired(task) && !isAssigned(task) ? 'unassigned' : undefined
+}
 
 const fixedAddresses = (labels: Labels) => listFixedAddresses(labels).map(({ address }) => address)
 
@@ -135,8 +140,11 @@ const indexes = {
   tasks: {
     service: byValue(({ serviceId }: Task) => serviceId),
     node: byValue(({ nodeId }: Task) => nodeId),
-    /** Finds the tasks that were told to stop and may still run, by the key `stopping`. */
-    phase: byValue((task: Task) => (isStopping(task) ? 'stopping' : undefined)),
+    /**
+     * Finds the tasks that were told to stop and may still run, by the key `stopping`, and those that wait for a node,
+     * by `unassigned`.
+     */
+    phase: byValue(getPhase),
     /** Finds the tasks that are meant to serve and do not, by service ID. */
     notServing: byValue((task: Task) => (isLive(task) && !isServing(task) ? task.serviceId : undefined)),
     /** Finds the tasks of one replica, by `slotKey`. */

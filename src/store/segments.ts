@@ -74,6 +74,8 @@ interface Segment {
  */
 const commonFields = ['serviceId', 'serviceAnnotations', 'endpoint'] as const
 const sameAsPrevious = 0
+/** A full segment with more tasks than this has only small ones. Comparing their fields would slow the start down. */
+const fewTasks = 40
 
 export interface StoredState {
   /** Index of the last Raft entry applied to these objects. Later entries must be replayed. */
@@ -212,12 +214,13 @@ interface StoredTask extends Meta, Partial<Record<(typeof commonFields)[number],
 export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<StoredState> {
   const state = await readStateRow(db)
   let { entries, digest } = emptyState
+  const sharing = new SpecSharing()
   const tables = new Map(tableNames.map((table) => [table, new Map<string, AnyObject>()]))
   for await (const text of readSegments(db, sealer, state)) {
     const { table, objects, gone, specs } = JSON.parse(text.toString()) as Segment
     entries += objects.length + gone.length
     digest = extendDigest(digest, text)
-    if (table === 'tasks') completeTasks(objects as readonly StoredTask[], specs)
+    if (table === 'tasks') completeTasks(objects as readonly StoredTask[], specs, sharing)
     // Keep unknown tables from a newer skepd, so that the caller can reject them.
     const found = getOrInsert(tables, table, () => new Map())
     for (const object of objects) found.set(object.id, object)
@@ -236,11 +239,20 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
   }
 }
 
-function completeTasks(tasks: readonly StoredTask[], specs: readonly TaskSpec[]): void {
+/**
+ * Tasks with large specs fill a segment after a few. They share their parts with earlier segments at once, or loading
+ * would hold a copy for each replica.
+ */
+function completeTasks(tasks: readonly StoredTask[], specs: readonly TaskSpec[], sharing: SpecSharing): void {
+  const sharedSpecs = specs.map((spec) => sharing.share(spec))
   let last: StoredTask | undefined
   for (const task of tasks) {
-    task.spec = specs[Number(task.spec)]
-    for (const field of commonFields) if (task[field] === sameAsPrevious) task[field] = last?.[field]
+    task.spec = sharedSpecs[Number(task.spec)]
+    for (const field of commonFields) {
+      const value = task[field]
+      if (value === sameAsPrevious) task[field] = last?.[field]
+      else if (value instanceof Object && tasks.length <= fewTasks) task[field] = sharing.share(value)
+    }
     last = task
   }
 }

@@ -94,7 +94,7 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
     else if ('end' in line) end = line.end
     else {
       count++
-      const stored = 'task' in line ? restoreTask(line.task, specs) : (line as StoredObject)
+      const stored = 'task' in line ? restoreTask(line.task, specs, sharing) : (line as StoredObject)
       checkSupported(stored.table, stored.object)
       if (stored.table === 'services') sharing.learn(stored.object)
       yield stored
@@ -106,10 +106,13 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
 function restoreTask(
   task: Omit<Task, 'spec'> & { readonly spec: number },
   specs: readonly TaskSpec[],
+  sharing: SpecSharing,
 ): StoredObject {
   const spec = specs[task.spec]
   if (spec === undefined) throw new Error(`the snapshot lacks the spec of task ${task.id}`)
-  return { table: 'tasks', object: { ...task, spec } }
+  const serviceAnnotations = sharing.share(task.serviceAnnotations)
+  const endpoint = task.endpoint && { endpoint: sharing.share(task.endpoint) }
+  return { table: 'tasks', object: { ...task, spec, serviceAnnotations, ...endpoint } }
 }
 
 async function* splitLines(content: AsyncIterable<Uint8Array>): AsyncGenerator<string> {

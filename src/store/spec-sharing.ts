@@ -1,7 +1,6 @@
 import { getOrInsert } from '../env/maps.js'
 import type { Service, TableName, Tables } from '../model/objects.js'
 import { listStoredSpecs } from '../model/services/releases.js'
-import type { TaskSpec } from '../model/spec/index.js'
 
 /** An object from the store, paired with the name of its table. */
 export type StoredObject = { [K in TableName]: { readonly table: K; readonly object: Tables[K] } }[TableName]
@@ -12,15 +11,18 @@ export type StoredObject = { [K in TableName]: { readonly table: K; readonly obj
  * tasks.
  */
 export class SpecSharing {
-  readonly #specs = new Map<string, TaskSpec>()
+  readonly #specs = new Map<string, object>()
 
   learn(service: Service): void {
     for (const { TaskTemplate } of listStoredSpecs(service))
       if (TaskTemplate !== undefined) this.share(TaskTemplate)
   }
 
-  /** Returns the shared instance of `spec`: an equal spec that was seen earlier, or else `spec` itself. */
-  share(spec: TaskSpec): TaskSpec {
-    return getOrInsert(this.#specs, JSON.stringify(spec), () => spec)
+  /**
+   * Returns the shared instance of a spec, or of another part that tasks have in common: an equal one that was seen
+   * earlier, or else `part` itself.
+   */
+  share<Part extends object>(part: Part): Part {
+    return getOrInsert(this.#specs, JSON.stringify(part), () => part) as Part
   }
 }

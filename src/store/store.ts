@@ -2,6 +2,7 @@ import { Condition } from '../env/condition.js'
 import { withDeadline } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { SwarmError, clusterError } from '../model/errors.js'
+import { formatLimit, limits } from '../model/limits.js'
 import { tableNames, type TableName, type Tables } from '../model/objects.js'
 import { decodeActions, encodeActions } from './action.js'
 import { evaluate, put, type Change } from './apply.js'
@@ -43,7 +44,7 @@ interface Pending {
 export const lostLeadershipText = 'raft: failed to process the request: node lost leader status'
 
 /** The maximum size of a transaction's log entry. Behaviour: moby/swarmkit manager/state/store/memory.go. */
-export const maxEntryBytes = 1.5 * 1024 * 1024
+export const maxEntryBytes = limits.entryBytes.max
 
 /**
  * Holds the cluster's objects in memory. Transactions become entries of the Raft log, and only applying the log changes
@@ -213,7 +214,7 @@ export class Store {
     if (data.length > maxEntryBytes) {
       throw clusterError(
         'InvalidArgument',
-        `raft: raft message is too large and can't be sent (${data.length} bytes)`,
+        `raft: raft message is too large and can't be sent (${data.length} bytes): the limit is ${formatLimit(limits.entryBytes)}`,
       )
     }
     const index = this.#proposer.propose(data)

@@ -10,6 +10,7 @@ import type { WhyUnreachable } from '../policy/reachable-manager.js'
 import type { Control } from './interface.js'
 import { findService } from './lookup.js'
 import { checkFixedAddresses } from './fixed-addresses.js'
+import { checkServiceSize } from './service-limits.js'
 import { checkSharedNetwork } from './sidecars.js'
 
 /** The dependencies of the `Control` methods. */
@@ -47,6 +48,7 @@ export interface ControlPart extends KeyPart {
 
 /** Checks a written service against other services, and lets each feature do so. See `ControlPart.admitService`. */
 export function admitService(parts: readonly ControlPart[], tx: Tx, id: string, before?: ServiceSpec): void {
+  checkServiceSize(tx, findService(tx, id), before)
   checkFixedAddresses(tx, findService(tx, id), before)
   checkSharedNetwork(tx, findService(tx, id), before)
   for (const part of parts) part.admitService?.(tx, findService(tx, id), before)

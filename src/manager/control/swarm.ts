@@ -8,6 +8,7 @@ import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { completeSwarmSpec } from '../../model/cluster/swarm-update.js'
 import { wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { badRequest, badSpec, wrongState } from '../../model/errors.js'
+import { formatLimit, limits } from '../../model/limits.js'
 import { getHostname, type Cluster, type RootCa } from '../../model/objects.js'
 import { canonicalize, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
@@ -116,7 +117,17 @@ export function validateSwarmSpec(spec: SwarmSpec, before?: SwarmSpec): void {
   if ((spec.Dispatcher?.HeartbeatPeriod ?? 0) < 0) {
     throw badSpec('heartbeat time period cannot be a negative duration')
   }
+  checkLogDriverSize(spec, before)
   checkLabels('swarm', spec.Labels, before?.Labels)
+}
+
+/** Each task gets a copy of the default log driver. */
+function checkLogDriverSize(spec: SwarmSpec, before: SwarmSpec = {}): void {
+  const measure = ({ TaskDefaults }: SwarmSpec) => JSON.stringify(TaskDefaults?.LogDriver ?? {}).length
+  if (measure(spec) <= Math.max(limits.logDriverBytes.max, measure(before))) return
+  throw badSpec(
+    `the default log driver exceeds the limit of ${formatLimit(limits.logDriverBytes)}: give it fewer options`,
+  )
 }
 
 function rotatedTokens({ env }: ControlContext, cluster: Cluster, args: Args): Cluster['joinTokens'] {

@@ -9,6 +9,8 @@ import type { SessionMessage } from '../../wire/index.js'
 
 /** Docker's default. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const defaultHeartbeatMs = 5000
+/** With a shorter period, any pause of a manager would mark all nodes as down, and replace all tasks. */
+const minHeartbeatMs = 1000
 /**
  * Maximum total heartbeat rate of all nodes. Above 2,000 nodes, the heartbeat period grows to stay within it. That is
  * acceptable because heartbeats only detect hung agents; TCP keepalive detects dead machines (`keepAlive`).
@@ -89,7 +91,10 @@ function readFacts(view: View, leaderId: string) {
   }
   return {
     managers,
-    heartbeatPeriodMs: (spec?.Dispatcher?.HeartbeatPeriod ?? 0) / nanosPerMs || defaultHeartbeatMs,
+    heartbeatPeriodMs: Math.max(
+      minHeartbeatMs,
+      (spec?.Dispatcher?.HeartbeatPeriod ?? 0) / nanosPerMs || defaultHeartbeatMs,
+    ),
     rootCaPem: rootCa?.certPem ?? '',
     ...fieldGroup({ cleanAbovePercent: spec && cleanAbovePercent(spec.Labels) }),
   }

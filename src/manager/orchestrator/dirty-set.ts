@@ -2,6 +2,7 @@
 // it affects: a whole service, one slot (replica), or a service's rollout. For example, a task that crashes marks only
 // its own slot.
 import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
@@ -20,6 +21,7 @@ import { isUpdating } from '../../model/services/update-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
+import { countAllowedSlots } from './backlog.js'
 import { isTaskDirty } from './dirty.js'
 import { canJoinOverlays, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
 import { getSlotKey, getSlotId } from './slot.js'
@@ -35,6 +37,9 @@ export class DirtySet {
   readonly slots: WorkQueue
   /** IDs of the services whose rollout should be checked, because it may be ready for its next step. */
   readonly rollouts: WorkQueue
+  /** IDs of the services whose last plan could not create all slots. They are marked once they may get more. */
+  readonly unfilled = new Set<string>()
+  readonly #env: Env
   readonly #view: View
   readonly #underWay: ReadonlyMap<string, Rollout>
   readonly #globalServices = new Set<string>()
@@ -42,10 +47,11 @@ export class DirtySet {
   readonly #ranMs = new Map<string, number>()
 
   /** @param underWay the rollouts (rolling updates, drains and task moves) in progress, by service ID. */
-  constructor({ store, newQueue }: LoopContext, underWay: ReadonlyMap<string, Rollout>) {
+  constructor({ env, store, newQueue }: LoopContext, underWay: ReadonlyMap<string, Rollout>) {
     this.services = newQueue()
     this.slots = newQueue()
     this.rollouts = newQueue()
+    this.#env = env
     this.#view = store.view
     this.#underWay = underWay
   }
@@ -116,6 +122,17 @@ export class DirtySet {
     if (before !== undefined && after !== undefined) this.#noteUpdated(before, after, serviceId)
     else if (after !== undefined) this.#noteCreated(after, serviceId)
     else if (before !== undefined) this.#noteRemoved(before, serviceId)
+    if (this.unfilled.size > 0) this.#markUnfilled(serviceId)
+  }
+
+  /** Marks the unfilled services that a change of one service's task has made room for. */
+  #markUnfilled(serviceId: string): void {
+    const hasRoom = (unsettled: number) => countAllowedSlots(this.#env, this.#view, unsettled) > 0
+    if (hasRoom(Infinity)) {
+      for (const id of this.unfilled) this.services.add(id)
+      this.unfilled.clear()
+    } else if (hasRoom(this.#view.tasks.countBy('notServing', serviceId)) && this.unfilled.delete(serviceId))
+      this.services.add(serviceId)
   }
 
   #noteCreated(task: Task, serviceId: string): void {

@@ -19,6 +19,7 @@ import { isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import { type Change, type Store, type Tx, type TimedView, createTimedView } from '../../store/store.js'
+import { countAllowedSlots } from './backlog.js'
 import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
 import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
@@ -136,6 +137,7 @@ class ServiceLoop implements Loop {
   #planService(tx: Tx, id: string): readonly PlanStep[] {
     const service = tx.services.get(id)
     const tasks = tx.tasks.by('service', id)
+    this.#marks.unfilled.delete(id)
     if (service === undefined) {
       this.#rollouts.delete(id)
       this.#marks.rollouts.forget(id)
@@ -167,7 +169,9 @@ class ServiceLoop implements Loop {
   #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
     const slots = this.#groupBySlot(tasks)
     this.#slots = undefined
-    const plan = planReplicated(service, slots, replicatedView(tx, service, tasks))
+    const allowedSlots = countAllowedSlots(this.#env, tx, tx.tasks.countBy('notServing', service.id))
+    const plan = planReplicated(service, slots, replicatedView(tx, service, tasks), allowedSlots)
+    if (plan.isPartial) this.#marks.unfilled.add(service.id)
     const slotIds = plan.slots.map(({ slot }) => ({ slot }))
     const ifCurrent = (run: (now: Tx, write: TaskWriter) => void): PlanStep => ({
       cost: 1,

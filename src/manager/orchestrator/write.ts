@@ -7,6 +7,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/transaction.js'
+import { measureSpec } from '../policy/service-size.js'
 import { newTask, type NewTaskOptions, type SlotId } from './task.js'
 
 /** Approximate limits of one transaction. A Raft log entry can hold 1.5 MB. */
@@ -18,17 +19,16 @@ const taskOverheadBytes = 800
 const updateBytes = 150
 
 const copiedBytes = memoize(
-  ({ Name, Labels, EndpointSpec }: ServiceSpec) => JSON.stringify([Name, Labels, EndpointSpec]).length,
+  ({ Name, Labels, EndpointSpec, Networks, TaskTemplate: task }: ServiceSpec) =>
+    JSON.stringify([Name, Labels, EndpointSpec, Networks, task?.Networks, task?.LogDriver]).length,
 )
 
-const specBytes = memoize((spec: ServiceSpec) => JSON.stringify(spec).length)
-
 /**
- * Estimates a new task's size in the Raft log. Every task copies its service's labels and endpoint. The task template
+ * Estimates a new task's size in the Raft log. Every task copies its service's labels, endpoint, aliases and log driver. The task template
  * is shared with the service, and is copied only if the task runs an earlier spec.
  */
 function newTaskBytes(service: Service, { spec, registryAuth = '' }: Release): number {
-  const bytes = spec === service.spec ? copiedBytes(spec) : specBytes(spec)
+  const bytes = spec === service.spec ? copiedBytes(spec) : measureSpec(spec)
   return taskOverheadBytes + bytes + registryAuth.length
 }
 

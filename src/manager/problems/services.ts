@@ -28,6 +28,7 @@ import { findChangedFiles } from '../data/changed-files.js'
 import { describeWait } from '../data/waits.js'
 import { meetsConstraints } from '../orchestrator/node.js'
 import { mustComplete } from '../policy/completion.js'
+import { describeOversize } from '../policy/service-size.js'
 import {
   suggestDataFaultRemedies,
   suggestDataWaitRemedies,
@@ -192,6 +193,8 @@ function suggestUsualRemedies(
   slots: readonly SlotState[],
 ): readonly Remedy[] {
   const { Name: name } = service.spec
+  if (describeOversize(service.spec) !== undefined)
+    return [{ text: 'Give it fewer replicas.', command: argv('docker service scale --detach', `${name}=1`) }]
   const causes = suggestCauseRemedies(
     name,
     slots.flatMap(({ ended }) => ended ?? []),

@@ -6,6 +6,7 @@ import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { buildPool, remainingPool, type GenericPool, genericCount } from '../policy/generic-resources.js'
 import { listHostPorts } from './requirements.js'
+import { weighTask } from './task-weight.js'
 
 /** The resources that one task uses on its node. */
 export interface Load {
@@ -18,6 +19,8 @@ export interface Load {
   readonly memoryBytes: number
   readonly generics: readonly GenericResource[]
   readonly hostPorts: readonly string[]
+  /** See `weighTask`. */
+  readonly weight: number
 }
 
 const none: readonly never[] = []
@@ -43,6 +46,7 @@ export function computeLoad(task: Task, nodeId: string, generics: readonly Gener
     memoryBytes: reservations?.MemoryBytes ?? 0,
     generics,
     hostPorts: listHostPorts(task),
+    weight: weighTask(task),
   }
 }
 
@@ -86,6 +90,8 @@ export class NodeInfo {
   freeGenerics: GenericPool = new Map()
   /** Number of tasks that are meant to run on this node. */
   active = 0
+  /** The sum of the loads' weights. */
+  weight = 0
   /** The loads of all tasks on this node. */
   readonly loads = new Set<Load>()
   readonly neighbours: Neighbours
@@ -160,6 +166,7 @@ export class NodeInfo {
     this.freeMemoryBytes -= sign * load.memoryBytes
     if (load.generics.length > 0) this.#countGenerics()
     for (const port of load.hostPorts) addTo(this.#portUsers, port, sign)
+    this.weight += sign * load.weight
     if (load.active) this.active += sign
   }
 

@@ -8,6 +8,7 @@ import { asText, builtins, type TemplateFunction } from '../go-template/function
 import { TemplateError } from '../go-template/parser.js'
 import { Steps } from '../go-template/steps.js'
 import type { TemplateMap, TemplateStruct } from '../go-template/values.js'
+import { limits } from '../limits.js'
 
 export { TemplateError }
 
@@ -15,7 +16,7 @@ export { TemplateError }
  * The budgets for all templates in one container spec, and for all templated secrets and configs of one task. The first
  * is small, because managers expand host names and mounts for every task.
  */
-const maxSteps = { spec: 20_000, payloads: 100_000 }
+const maxSteps = { spec: limits.specTemplateSteps.max, payloads: limits.payloadTemplateSteps.max }
 
 const fieldPath = String.raw`(?:\.\w+)+`
 const plainString = String.raw`(?:"[^"\\\n]*"|\x60[^\x60]*\x60)`

@@ -21,7 +21,7 @@ export const OrchestrationConfigSchema = struct(
   'OrchestrationConfig',
   {
     TaskHistoryRetentionLimit: int64(
-      'Number of tasks to keep per replica, including the running one. Negative keeps all. In a new swarm, 5.',
+      'Number of tasks to keep per replica, including the running one. Negative keeps as many as Skep allows. In a new swarm, 5.',
       'always',
     ),
   },
@@ -46,7 +46,7 @@ export const DispatcherConfigSchema = struct(
   'DispatcherConfig',
   {
     HeartbeatPeriod: nanoseconds(
-      'Time between two heartbeats of a node. A node that misses several is down. 0 means 5 seconds.',
+      'Time between two heartbeats of a node. A node that misses several is down. 0 means 5 seconds. Less than a second counts as one.',
     ),
   },
   'How managers keep in touch with the nodes.',

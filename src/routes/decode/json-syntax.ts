@@ -1,4 +1,4 @@
-import { limits } from '../../model/limits.js'
+import { formatLimit, limits } from '../../model/limits.js'
 
 /**
  * A JSON syntax tree. Unlike `JSON.parse`, it preserves duplicate fields and the exact text of numbers, because both
@@ -59,7 +59,8 @@ class Parser {
   }
 
   value(depth: number): JsonValue {
-    if (depth > maxDepth) throw new JsonSyntaxError('exceeded max depth')
+    if (depth > maxDepth)
+      throw new JsonSyntaxError(`exceeded max depth: the limit is ${formatLimit(limits.jsonDepth)}`)
     this.#skipSpace()
     const char = this.#text[this.at]
     switch (char) {

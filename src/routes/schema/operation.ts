@@ -26,6 +26,8 @@ export interface RouteDefinition {
   readonly hasSlashes?: true
   /** Allows more JSON values in the body than usual, because clients expand a port range into an object per port. */
   readonly takesPorts?: true
+  /** The route's own limit on JSON values in the body. */
+  readonly maxValues?: number
   /** The body is a tar archive of any size. The handler gets it as a stream. */
   readonly takesArchive?: true
 }

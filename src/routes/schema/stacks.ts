@@ -1,5 +1,6 @@
 import { Type } from 'typebox'
 import { dependencyConditions } from '../../model/stacks/dependencies.js'
+import { limits } from '../../model/limits.js'
 import {
   ConfigSpecSchema,
   NetworkSpecSchema,
@@ -329,6 +330,7 @@ const takingModel = {
   ...takingSpecs,
   body: ComposeModelSchema,
   isBodyRaw: true,
+  maxValues: limits.modelBodyValues.max,
 } as const
 const planning = {
   isReadOnly: true,

@@ -6,9 +6,10 @@ import { needs } from '../../lib/needs.js'
 import { deploymentGuards } from './deployments.js'
 import { clients, Scene, type Guard } from './guard.js'
 import { labelGuards } from './labels.js'
+import { limitGuards } from './limits.js'
 import { removalGuards } from './removal.js'
 
-const guards: readonly Guard[] = [deploymentGuards, labelGuards, removalGuards].flat()
+const guards: readonly Guard[] = [deploymentGuards, labelGuards, limitGuards, removalGuards].flat()
 
 suite('guards', { skip: needs('cli', 'docker-py') }, () => {
   let shared: TestCluster

@@ -11,6 +11,17 @@ test('a slip, or a key that needs the machine of the user, is refused with its p
     [null, '', /must be a JSON object/],
     [[], '', /must be a JSON object/],
     [{}, 'services', /is required/],
+    [
+      { services: Object.fromEntries(Array.from({ length: 2001 }, (_, at) => [`s${at}`, {}])) },
+      'services',
+      /limit of 2,000 services/,
+    ],
+    [model({ ports: ['1-65535:1-65535', '1-65535:1-65535/udp'] }), 'services.web.ports', /limit of 500,000/],
+    [
+      model({}, { 'x-a': JSON.parse('['.repeat(20_000) + ']'.repeat(20_000)) as Value }),
+      'x-a.0.0',
+      /64 levels/,
+    ],
     [{ services: {} }, 'services', /no service/],
     [{ services: [] }, 'services', /must be mapping/],
     [{ services: { web: null } }, 'services.web', /must be mapping/],

@@ -143,7 +143,7 @@ describe('a body is decoded as Go decodes it', () => {
   test('nesting is limited', () => {
     assert.equal(
       refusal(() => service('['.repeat(100_000))),
-      'invalid JSON: exceeded max depth',
+      'invalid JSON: exceeded max depth: the limit is 1,000 levels',
     )
     assert.match(
       refusal(() => service('['.repeat(900) + ']'.repeat(900))),

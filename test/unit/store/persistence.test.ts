@@ -463,3 +463,23 @@ test('a load returns the tables of a newer build, and notices missing segments',
   await db.write([{ sql: 'DELETE FROM segments', params: [] }])
   await assert.rejects(loadObjects(db, sealer), /it has 0 of 1 stored objects/)
 })
+
+test('tasks share large labels after a replay of the log, and after a load', async (t) => {
+  const { db } = await openDatabase(t)
+  const leader = await openMember(db)
+  const labels = { text: 'x'.repeat(100_000) }
+  const TaskTemplate = { ContainerSpec: { Image: 'a' } }
+  await leader.store.update((tx) => {
+    tx.create('services', newObject(aService({ id: 's', spec: { Name: 's', Labels: labels, TaskTemplate } })))
+    const fields = { serviceId: 's', spec: TaskTemplate, serviceAnnotations: { name: 's', labels } }
+    for (const id of ['a', 'b', 'c']) tx.create('tasks', newObject(aTask({ id, ...fields })))
+  })
+  const countCopies = ({ view }: Store) =>
+    new Set(view.tasks.list().map((task) => task.serviceAnnotations.labels)).size
+
+  const { store: follower } = memoryStore(new SimulatedEnv())
+  for (const { index, data } of leader.log.entries) follower.apply(index, data)
+  assert.equal(countCopies(follower), 1)
+  await leader.persistence.flush()
+  assert.equal(countCopies((await openMember(db)).store), 1)
+})

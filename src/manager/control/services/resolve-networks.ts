@@ -43,16 +43,15 @@ function isOfCluster(view: View, target: string): boolean {
   return tryOr(undefined, () => findNetwork(view, target)) !== undefined
 }
 
-function resolve(
+/** Resolves one network at a time, so that a long list of unknown names costs only one request to the engine. */
+async function resolve(
   context: ControlContext,
   attachments: readonly NetworkAttachmentConfig[],
 ): Promise<readonly NetworkAttachmentConfig[]> {
-  return Promise.all(
-    attachments.map(async (attachment) => ({
-      ...attachment,
-      Target: await resolveTarget(context, attachment.Target ?? ''),
-    })),
-  )
+  const resolved: NetworkAttachmentConfig[] = []
+  for (const attachment of attachments)
+    resolved.push({ ...attachment, Target: await resolveTarget(context, attachment.Target ?? '') })
+  return resolved
 }
 
 async function resolveTarget(context: ControlContext, target: string): Promise<string> {

@@ -1,7 +1,7 @@
 import { checkDiscovery } from '../../../model/services/discovery.js'
 import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import { badSpec, badField } from '../../../model/errors.js'
-import { limits } from '../../../model/limits.js'
+import { formatLimit, limits } from '../../../model/limits.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
 import { findMountAt } from '../../../model/volumes/service-data.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -162,7 +162,7 @@ function validateEndpointSpec({ EndpointSpec: endpoint }: ServiceSpec): void {
     throw badField(
       'EndpointSpec.Ports',
       'EndpointSpec',
-      `${endpoint?.Ports?.length ?? 0} ports are too many for one service`,
+      `${endpoint?.Ports?.length ?? 0} ports are too many for one service: the limit is ${formatLimit(limits.endpointBytes)} of JSON`,
     )
   }
   for (const port of endpoint?.Ports ?? []) {

@@ -6,7 +6,8 @@ import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access/access.js'
-import { outdatedError, wrongState } from '../../../model/errors.js'
+import { badRequest, outdatedError, wrongState } from '../../../model/errors.js'
+import { formatLimit, limits } from '../../../model/limits.js'
 import type { Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
@@ -64,6 +65,8 @@ function hashChanges(changes: readonly StackChange[]): string {
 
 function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<StackChange> {
   const { name, stack, prune, leaveData = [] } = args
+  if (stack.services.length > limits.projectServices.max)
+    throw badRequest(`stack ${name} exceeds the limit of ${formatLimit(limits.projectServices)}: split it`)
   checkLabelled(name, stack)
   if (args.rollbackTo === undefined) checkStackVariables(tx, name, stack)
   checkVolumes(tx, name, stack.services)

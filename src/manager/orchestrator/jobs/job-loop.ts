@@ -2,11 +2,12 @@ import { isLostNode } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { getFallbackRelease, runsNoTasks } from '../../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
-import { hasFailed, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
+import { hasFailed, isActiveTask, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import { isMigrating } from '../../policy/completion.js'
 import type { Tx } from '../../../store/store.js'
+import { countAllowedSlots } from '../backlog.js'
 import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, getHistoryLimit } from '../reaper/plan.js'
 import { judgeTask } from '../update/verdict.js'
@@ -18,6 +19,8 @@ import { planJob, type JobSlot } from './plan.js'
 export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
   const jobs = new Set<string>()
   const globalJobs = new Set<string>()
+  /** The jobs whose last plan could not create all slots. */
+  const unfilled = new Set<string>()
   const dirty = newQueue()
   /** When this manager became the leader, as measured by `ClusterClock`. */
   const leadsSinceMs = store.clock.nowMs()
@@ -27,6 +30,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
       if (before === undefined) return
       jobs.delete(before.id)
       globalJobs.delete(before.id)
+      unfilled.delete(before.id)
       dirty.forget(before.id)
       return
     }
@@ -47,7 +51,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
   function concernsJob(before: Task | undefined, after: Task | undefined): boolean {
     if (after === undefined) return before !== undefined && isDesired(before)
     const wasAssigned = after.nodeId !== undefined && after.nodeId !== before?.nodeId
-    if (wasAssigned && isInvalid(after)) return true
+    if (wasAssigned && (isInvalid(after) || unfilled.has(after.serviceId ?? ''))) return true
     if (after.requested?.retry && !before?.requested?.retry) return true
     // A new task that waits needs a timer for its start.
     if (before === undefined) return after.desiredState === TaskState.Ready
@@ -96,8 +100,11 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
       nowMs: tx.clusterMs,
       historyLimit: getHistoryLimit(service, historyLimit(tx)),
       isMigrating: (task: Task) => isMigrating(tx, service, task),
+      allowedSlots: countAllowedSlots(env, tx, tasks.filter(isActiveTask).length),
     }
     const plan = planJob(view)
+    if (plan.isPartial) unfilled.add(id)
+    else unfilled.delete(id)
     // While a cron job's new spec waits for its dependencies, runs still use the last spec that has worked
     // (`Service.good`). Otherwise, a job needs no earlier spec.
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined

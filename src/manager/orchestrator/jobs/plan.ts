@@ -18,6 +18,7 @@ import {
   findNewestTask,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
+import { describeOversize } from '../../policy/service-size.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'
@@ -33,10 +34,12 @@ export interface JobView {
   readonly nodes: readonly Node[]
   readonly nodeOf: NodeOf
   readonly nowMs: number
-  /** Number of tasks to keep per slot. A negative value keeps all. */
+  /** Number of tasks to keep per slot. */
   readonly historyLimit: number
   /** Whether a task of an earlier iteration must run to its end. See `isMigrating`. */
   readonly isMigrating?: (task: Task) => boolean
+  /** The most slots that a replicated job may get now. Default: all. */
+  readonly allowedSlots?: number
 }
 
 export interface JobPlan {
@@ -47,6 +50,8 @@ export interface JobPlan {
   readonly forgetTaskIds: readonly string[]
   /** True if the job's current iteration has no running tasks, and none left to start. */
   readonly isFinished: boolean
+  /** True if further slots should get a task now, but may not. */
+  readonly isPartial: boolean
 }
 
 /**
@@ -75,7 +80,7 @@ export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
   const currentTasks = view.tasks.filter((task) => task.jobIteration === iteration)
   const oldTasks = view.tasks.filter((task) => task.jobIteration !== iteration)
-  const { slots, free } = planIteration(view, currentTasks, iteration)
+  const { slots, free, isPartial = false } = planIteration(view, currentTasks, iteration)
 
   const migrating = new Set(oldTasks.filter((task) => view.isMigrating?.(task)))
 
@@ -95,7 +100,8 @@ export function planJob(view: JobView): JobPlan {
 
   return {
     slots: [...slots, ...newSlots],
-    isFinished: free.length === 0 && slots.every(({ state }) => state !== 'running'),
+    isFinished: !isPartial && free.length === 0 && slots.every(({ state }) => state !== 'running'),
+    isPartial,
     removeTaskIds,
     forgetTaskIds: listSurplusHistory(view, iteration),
   }
@@ -112,6 +118,7 @@ interface ModePlan {
   readonly slots: readonly JobSlot[]
   /** The empty slots that get a task now. */
   readonly free: readonly SlotId[]
+  readonly isPartial?: boolean
 }
 
 function planIteration(view: JobView, tasks: readonly Task[], iteration: number): ModePlan {
@@ -140,12 +147,14 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
   }
 
   const running = slots.filter(({ state }) => state === 'running').length
-  const toCreate = Math.min(maxConcurrent - running, total - taken.size)
+  const missing = Math.min(maxConcurrent - running, total - taken.size)
+  const isTooLarge = describeOversize(view.service.spec) !== undefined
+  const toCreate = isTooLarge ? 0 : Math.min(missing, view.allowedSlots ?? Infinity)
   const free: SlotId[] = []
   for (let slot = 0; free.length < toCreate; slot++) {
     if (!taken.has(slot)) free.push({ slot })
   }
-  return { slots, free }
+  return { slots, free, isPartial: toCreate < missing }
 }
 
 function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
@@ -232,7 +241,6 @@ function waitOrRun(task: Task, view: JobView): SlotOutcome {
  * successful tasks and each slot's newest task, because the job's progress is computed from them.
  */
 function listSurplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
-  if (historyLimit < 0) return []
   const groups = getServiceMode(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)
   const surplus: string[] = []
   for (const slotTasks of groups.values()) {

@@ -2,6 +2,7 @@
 // `docker service ps` shows. Docker's `--task-history-limit` sets how many.
 import { confinedLabel } from '../../../model/access/access.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
+import { limits } from '../../../model/limits.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -14,7 +15,7 @@ import { findCurrentTask } from '../../policy/current-task.js'
 /** Default number of tasks kept per slot, including the current one. */
 const defaultHistoryLimit = 5
 
-/** Returns the number of tasks that the cluster keeps per slot. A negative value keeps all. */
+/** Returns the number of tasks that the cluster keeps per slot. A negative value asks to keep all. */
 export function historyLimit(view: Pick<View, 'clusters'>): number {
   return getCluster(view)?.spec.Orchestration?.TaskHistoryRetentionLimit ?? defaultHistoryLimit
 }
@@ -24,7 +25,8 @@ export function historyLimit(view: Pick<View, 'clusters'>): number {
  * current one, because `skep deploy` shows why that task failed.
  */
 export function getHistoryLimit({ compose }: Service, limit: number): number {
-  return limit >= 0 && compose !== undefined ? Math.max(limit, 2) : limit
+  const { max } = limits.slotHistory
+  return limit < 0 ? max : Math.min(max, Math.max(limit, compose === undefined ? 0 : 2))
 }
 
 /** Whether the task can be deleted regardless of the history limit. */
@@ -50,7 +52,7 @@ export interface HistoryPlan {
  * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, this keeps the slot's current task even if
  * it has ended, because that task determines whether the slot restarts, and with which spec. It also keeps a task that
  * has ended but is still meant to run, until that task is replaced.
- * @param limit a negative value keeps all tasks.
+ * @param limit a negative value keeps as many tasks as `limits` allows.
  * @param mustStay selects tasks that are never deleted, and do not count against the limit.
  */
 export function planHistory(
@@ -63,10 +65,10 @@ export function planHistory(
   // With `MaxAttempts`, Docker keeps one task for each restart attempt. That does not apply to the services of a
   // deployer (a user restricted to certain stacks), who could otherwise fill the store with tasks.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined
-  const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : getHistoryLimit(service, limit)
+  const keep = getHistoryLimit(service, keepsAttempts && limit >= 0 ? maxAttempts + 1 : limit)
   const counted = tasks.filter((task) => !mustStay(task))
   const surplus = counted.length - keep
-  if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
+  if (surplus <= 0) return { removeTaskIds: [], waits: false }
   const current = findCurrentTask(tasks)
   // A node deletes anonymous volumes together with the last task that used them. So keep that task until its successor
   // has taken the volumes over.

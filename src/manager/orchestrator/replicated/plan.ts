@@ -5,6 +5,7 @@ import { listSpecMounts } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { getPlacement, spreadDescriptors, spreadValue, type Strategy } from '../../policy/placement.js'
+import { describeOversize } from '../../policy/service-size.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
@@ -32,6 +33,8 @@ export interface Slot {
 export interface ReplicatedPlan {
   /** Slot numbers that get a new task. */
   readonly createSlots: readonly number[]
+  /** True if further slots must be created by a later plan. */
+  readonly isPartial: boolean
   /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
   readonly slots: readonly Slot[]
@@ -51,6 +54,7 @@ interface ReplicatedView {
 /**
  * Plans how a service reaches its number of replicas. Writes nothing.
  * @param tasks all tasks of the service by slot number.
+ * @param allowedSlots the most slots to create.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/replicated. Unlike in swarmkit, tasks of removed slots are told to
  * stop, and are never deleted while they may still run. The remaining replicas stay spread, or packed, as they were
@@ -60,14 +64,21 @@ export function planReplicated(
   service: Service,
   tasks: ReadonlyMap<number, readonly Task[]>,
   view: ReplicatedView,
+  allowedSlots = Infinity,
 ): ReplicatedPlan {
   const { slots, extra, dead } = divideSlots(service, tasks, view)
-  const createSlots = findFreeSlots(slots, getReplicaCount(service.spec) - slots.length)
-  // A slot that is filled again keeps its old tasks as history.
+  const lacking = getReplicaCount(service.spec) - slots.length
+  // A service that is too large only fills the slots again that it has had.
+  const missing = describeOversize(service.spec) === undefined ? lacking : Math.min(lacking, dead.size)
+  const createSlots = findFreeSlots(slots, Math.min(missing, allowedSlots))
+  const isPartial = createSlots.length < missing
+  // A slot that is filled again, now or by a later plan, keeps its old tasks as history.
+  if (isPartial) dead.clear()
   for (const slot of createSlots) dead.delete(slot)
   const surplus = [...extra.map(({ tasks }) => tasks), ...dead.values()].flat()
   return {
     createSlots,
+    isPartial,
     removeTaskIds: surplus
       .filter((task) => !isMarkedForRemoval(task))
       .map(({ id }) => id)

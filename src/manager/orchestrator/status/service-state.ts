@@ -21,6 +21,7 @@ import { describeImageWait } from '../../policy/local-images.js'
 import { findLastUndoneRevision } from '../../policy/revisions.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { isMigrating } from '../../policy/completion.js'
+import { describeOversize } from '../../policy/service-size.js'
 import type { View } from '../../../store/store.js'
 import { hasSlotOnNode, meetsConstraints } from '../node.js'
 import { blocksSuccessor, groupByNode, groupBySlot } from '../slot.js'
@@ -178,6 +179,9 @@ function judge(
   slots: readonly SlotState[],
   { running, desired }: Pick<ServiceState, 'running' | 'desired'>,
 ): Judgement {
+  const oversize = running < desired ? describeOversize(service.spec) : undefined
+  if (oversize !== undefined)
+    return { state: 'failing', reason: `it gets no more tasks, because ${oversize}` }
   if (service.cron !== undefined) return judgeCron(view, service, service.cron)
   const recovering = slots.find(({ state }) => state === 'recovering')
   const failing = slots.find(({ state }) => state === 'failing') ?? recovering

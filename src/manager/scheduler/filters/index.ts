@@ -1,6 +1,15 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
-import { affinity, antiAffinity, hostPorts, maxReplicas, resources, sharedNetwork, volumes } from './load.js'
+import {
+  affinity,
+  antiAffinity,
+  hostPorts,
+  maxReplicas,
+  resources,
+  sharedNetwork,
+  taskLimit,
+  volumes,
+} from './load.js'
 import {
   constraints,
   avoided,
@@ -33,6 +42,7 @@ export const filters: readonly Filter[] = [
   disk,
   hostPorts,
   maxReplicas,
+  taskLimit,
   affinity,
   antiAffinity,
   sharedNetwork,

@@ -1,5 +1,6 @@
 // The scheduler's filters that depend on the tasks that are already placed, such as free memory or used ports. They run
 // again for every placement. See `Filter` for the meaning of the fields.
+import { formatLimit, limits } from '../../../model/limits.js'
 import { formatBytes, formatCpus } from '../../../model/text/units.js'
 import { genericCount } from '../../policy/generic-resources.js'
 import { computeGenericUse, type NodeInfo } from '../node-info.js'
@@ -66,6 +67,19 @@ export const maxReplicas: Filter = {
   summary: () => 'max replicas per node limit exceed',
   explain: (state, { maxReplicas: limit, serviceId }) => [
     `runs ${state.countActive(serviceId)} of at most ${limit} tasks of the service`,
+  ],
+}
+
+export const taskLimit: Filter = {
+  name: 'task limit',
+  dependsOn: 'load',
+  appliesTo: () => true,
+  passes: ({ weight }) => weight < limits.nodeTasks.max,
+  key: () => null,
+  summary: (nodes) =>
+    `limit of ${formatLimit(limits.nodeTasks)} reached on ${nodes}, where large specs count as several`,
+  explain: () => [
+    `has reached the limit of ${formatLimit(limits.nodeTasks)}, where large specs count as several`,
   ],
 }
 

@@ -253,7 +253,7 @@ const clusterCases: readonly Case[] = [
         ),
       },
     }),
-    text: 'EndpointSpec: 12000 ports are too many for one service',
+    text: 'EndpointSpec: 12000 ports are too many for one service: the limit is 640 KiB of JSON',
   },
   {
     spec: aSpec({ EndpointSpec: { Ports: [port({ TargetPort: 65_536 })] } }),

@@ -338,7 +338,7 @@ test('a removed node is disconnected, and cannot connect again', async () => {
   await cluster.dispatcher.stop()
 })
 
-test('open sessions follow a change of the heartbeat period', async () => {
+test('open sessions follow a change of the heartbeat period, down to a second', async () => {
   const cluster = await Fixture.start()
   await cluster.store.update((tx) => {
     tx.create('clusters', {
@@ -355,7 +355,7 @@ test('open sessions follow a change of the heartbeat period', async () => {
   const agent = await cluster.open()
   assert.equal(agent.last('session').heartbeatPeriodMs, 2000)
   await cluster.store.update(
-    (tx) => void tx.update('clusters', 'c', { spec: { Dispatcher: { HeartbeatPeriod: 1e9 } } }),
+    (tx) => void tx.update('clusters', 'c', { spec: { Dispatcher: { HeartbeatPeriod: 1 } } }),
   )
   agent.say({ type: 'heartbeat' })
   await cluster.run(10)

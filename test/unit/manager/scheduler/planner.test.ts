@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { latestClusterVersion } from '../../../../src/model/cluster/cluster-version.js'
+import { limits } from '../../../../src/model/limits.js'
 import { inventFeature } from '../../../lib/fakes/invented-feature.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -495,4 +496,12 @@ test('tasks in overlay networks avoid a node that is cut off, unless they have n
     ['c'],
     'tasks on one node still reach each other',
   )
+})
+
+test('a node takes tasks up to its limit, and fewer if their spec is large', () => {
+  const place = (tasks: readonly Task[]) => tasksPerNode(decideAll(planner(manyNodes(1), tasks)))
+  const { max } = limits.nodeTasks
+  assert.deepEqual(place(manyTasks(max + 1)), { n00000: max })
+  const Env = Array.from({ length: 5000 }, (_, at) => `V${at}=1`)
+  assert.deepEqual(place(manyTasks(200, { spec: { ContainerSpec: { Image: 'a', Env } } })), { n00000: 97 })
 })
