@@ -12,6 +12,8 @@ export interface TarFile {
 export interface TarEntry {
   readonly name: string
   readonly sizeBytes: number
+  /** False for a directory, a link or a device. */
+  readonly isFile: boolean
   /** Empty unless the entry is a link. */
   readonly linkTarget: string
   readonly content: AsyncIterable<Buffer>
@@ -68,7 +70,7 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
     const next = () => pieces.next().catch((error: unknown) => Promise.reject(failure ?? asError(error)))
     // This iterator has no `return`, which would destroy the whole archive when a reader leaves one file early.
     const content = { [Symbol.asyncIterator]: () => ({ next }) }
-    yield { name, sizeBytes: size, linkTarget: linkname ?? '', content }
+    yield { name, sizeBytes: size, isFile: type === 'file', linkTarget: linkname ?? '', content }
     for await (const _ of content);
   }
 }

@@ -10,6 +10,7 @@ import type { Control } from './control/interface.js'
 import { findLocalNetworks } from './control/services/resolve-networks.js'
 import { createDataLocateLoop } from './data/locate-loop.js'
 import { createIdleDataLoop } from './data/idle-loop.js'
+import { createAnonymousDatabaseLoop } from './data/anonymous-database-loop.js'
 import { createKeptVolumeLoop } from './data/kept-volume-loop.js'
 import { createDataReleaseLoop } from './data/release-loop.js'
 import { createStrayLockLoop } from './data/lock-loop.js'
@@ -446,6 +447,7 @@ export class Manager implements ManagerContext {
       createDataReleaseLoop(createDataInspector(env, getCallee)),
       createIdleDataLoop(createDataInspector(env, getCallee)),
       createKeptVolumeLoop(createDataInspector(env, getCallee)),
+      createAnonymousDatabaseLoop(createDataInspector(env, getCallee)),
       createDataMarkLoop(createOldDataMarker(getCallee)),
       createFirstFailureLoop((...request) => this.logs(...request)),
       createOverlapLoop((nodeId, taskId, signal) =>

@@ -1,6 +1,5 @@
 import { Command } from 'commander'
 import { getServiceMode } from '../../model/services/service-mode.js'
-import { argv, quoteCommand } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { confirm } from '../ask.js'
 import { followReplicas } from '../deploy/apply.js'
@@ -47,11 +46,5 @@ async function planUpdate(api: Api, wanted: string, count: number) {
     )
   const json = { ...Spec, Mode: { Replicated: { Replicas: count } } }
   const { effects } = await call(api, 'POST /skep/v1/services/{id}/plan', { id, json })
-  const paths = effects.flatMap(({ lostData }) => lostData)
-  // People often scale to 0 only for a while, and expect to get their data back.
-  if (count === 0 && paths.length > 0)
-    throw new Error(
-      `scaling ${id} to 0 deletes its anonymous volume at ${paths.join(', ')}. To keep the files, run ${quoteCommand(argv('skep stop', id))}. To delete them, run ${quoteCommand(argv('docker service scale', `${id}=0`))}`,
-    )
   return { id, query: { version: Version.Index }, json, effects }
 }

@@ -2,7 +2,7 @@
 // (`shop_db`), or the short name from the Compose file of the working directory (`db`). This file fetches the
 // candidates, and `resolve.ts` has the rules. The lookups throw `UnknownName` for a name that matches nothing.
 import { tolerating } from '../../client/daemon-client.js'
-import { parseVolumeName } from '../../model/volumes/local-volumes.js'
+import { anonymousName, parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { findSimilarNames } from '../../model/text/nearest.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
@@ -229,7 +229,8 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
 
 /** Like `findData`, for a command that must change only one volume or path. Returns an absolute path as it is. */
 export async function findVolume(api: Api, wanted: string): Promise<string> {
-  const alsoKnown = wanted.startsWith('/') ? [parseVolumeName(wanted).source] : []
+  const alsoKnown =
+    wanted.startsWith('/') || anonymousName.test(wanted) ? [parseVolumeName(wanted).source] : []
   const matches = await findData(api, [wanted], alsoKnown)
   return requireSingle(wanted, matches.flat())
 }

@@ -7,6 +7,7 @@ import { isDisruptive, isDown, type ServiceEffect } from '../../model/stacks/eff
 import { formatPublishedPort } from '../../model/networks/host-ports.js'
 import { getDataId, isSameData, buildReplicaIdentity } from '../../model/volumes/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import { listDataTargets } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
@@ -16,8 +17,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { type Tx, createTimedView } from '../../store/store.js'
-import { listAnonymousTargets, isSameContainer } from '../data/anonymous.js'
-import { isKnownData } from '../data/kept-volumes.js'
+import { listAnonymousTargets, isSameContainer, isTransientPath, outlastsUpdate } from '../data/anonymous.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/deployment.js'
 import { getSlotId } from '../orchestrator/slot.js'
 import { getReplicaCount } from '../orchestrator/spec.js'
@@ -178,8 +178,12 @@ function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, 
 
   const targets = listDataTargets(before.spec)
   const identify = (mount: Mount, slot = 1) => getDataId(mount, buildReplicaIdentity(before, slot))
+  // The second server of a database waits.
   const getsMoreReplicas =
-    after !== undefined && getReplicaCount(before.spec) <= 1 && getReplicaCount(after.spec) > 1
+    after !== undefined &&
+    !findDatabaseMount(buildReplicaIdentity(after, 1)) &&
+    getReplicaCount(before.spec) <= 1 &&
+    getReplicaCount(after.spec) > 1
   for (const mount of getMounts(before)) {
     const { Target = '', ReadOnly } = mount
     if (ReadOnly || !targets.includes(Target)) continue
@@ -206,9 +210,10 @@ function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, 
 }
 
 function keepsAnonymousVolume(before: Service, after: Service | undefined, target: string): boolean {
-  if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate)) return false
+  if (after === undefined) return false
+  const [old, next] = [before.spec.TaskTemplate, after.spec.TaskTemplate]
   const replicas = getReplicaCount(before.spec)
-  if (getReplicaCount(after.spec) >= replicas) return true
-  // Scaling down removes anonymous volumes, unless the service has one replica and the volume is known to hold data.
-  return replicas === 1 && isKnownData(after, target)
+  if (!isSameContainer(old, next) && (replicas > 1 || !outlastsUpdate(old, next, target))) return false
+  // Scaling down removes anonymous volumes, unless the service has one replica.
+  return getReplicaCount(after.spec) >= replicas || (replicas === 1 && !isTransientPath(target))
 }

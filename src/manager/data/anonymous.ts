@@ -1,7 +1,13 @@
-// In Docker Swarm, every restart of a task loses its anonymous volumes. In Skep, a task inherits the anonymous volumes
-// of the task that it replaces, if it runs on the same node and no update has changed the container's spec. Volumes
-// that a label declares as scratch (disposable) are not inherited.
+// In Docker Swarm, each new task gets empty anonymous volumes. In Skep, a task takes over those of the task that it
+// replaces, if it runs on the same node. After an update, its node first checks that the image ships no files there.
+// Volumes that a label declares as scratch (disposable) always start empty.
 import { isDeepStrictEqual } from 'node:util'
+import { anonymousDataFeature, clusterVersion } from '../../model/cluster/cluster-version.js'
+import { fieldGroup } from '../../model/field-group.js'
+import { hasAtMostOneReplica } from '../../model/services/service-mode.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { holdsDatabase } from '../../model/volumes/database-directories.js'
+import { findMountAt } from '../../model/volumes/service-data.js'
 import { getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, Task, TaskAssignment } from '../../model/objects.js'
@@ -10,6 +16,10 @@ import { isCandidate, mayRun, findNewestTask } from '../../model/tasks/task-pred
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { mustComplete } from '../policy/completion.js'
+
+/** Whether a directory holds only temporary files, caches or logs, according to the Filesystem Hierarchy Standard. */
+export const isTransientPath = (target: string): boolean =>
+  /^(\/var)?\/(tmp|run|cache|log)(\/|$)/.test(target)
 
 /** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`. */
 export function listAnonymousVolumes(task: Task): readonly AnonymousVolume[] {
@@ -43,12 +53,6 @@ export function listAnonymousTargets(spec: ServiceSpec, tasks: readonly Task[]):
   return [...targets]
 }
 
-/** Whether a service is replicated, and has one replica or none. */
-export function hasAtMostOneReplica(spec: ServiceSpec): boolean {
-  const replicas = spec.Mode?.Replicated?.Replicas
-  return replicas !== undefined && replicas <= 1
-}
-
 /**
  * Returns the newest of a slot's (replica's) tasks that has run with anonymous volumes. Skips an update's new task that
  * has not taken over the slot yet.
@@ -58,24 +62,39 @@ export function findLastOwner(tasks: readonly Task[]): Task | undefined {
   return findNewestTask(owners)
 }
 
-/**
- * Whether two task specs describe the same container, so that anonymous volumes pass from one task to the other. After
- * an update, the volumes start empty, as in Docker.
- */
+/** Whether two task specs describe the same container, so that no update lies between them. */
 export function isSameContainer(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
   if ((a.ForceUpdate ?? 0) !== (b.ForceUpdate ?? 0)) return false
   return isDeepStrictEqual(a.ContainerSpec, b.ContainerSpec)
 }
 
-/** Returns the anonymous volumes that a new task can inherit, and the node on which it must run to get them. */
+/**
+ * Returns the anonymous volumes that a new task can take over (see `TaskAssignment`), the node on which it must run to
+ * get them, and the last task that had volumes.
+ */
 export function findInheritedVolumes(view: View, task: Task) {
-  const owner = findLastOwner(view.tasks.by('slot', slotKey(task)))
-  if (owner?.nodeId === undefined || !isSameContainer(owner.spec, task.spec)) return undefined
+  const tasks = view.tasks.by('slot', slotKey(task))
+  const owner = findLastOwner(tasks)
+  if (owner?.nodeId === undefined) return undefined
   const service = view.services.get(task.serviceId)
   if (service === undefined || mustComplete(view, service)) return undefined
+  const isUpdate = !isSameContainer(owner.spec, task.spec)
   const volumes = listAnonymousData(service.spec, owner)
-  if (volumes.length === 0) return undefined
-  return { nodeId: owner.nodeId, volumes }
+  const inherited = isUpdate ? [] : volumes
+  const canOffer = isUpdate && clusterVersion(view) >= anonymousDataFeature.since
+  const offered = canOffer
+    ? volumes.filter(({ target }) => outlastsUpdate(owner.spec, task.spec, target))
+    : []
+  if (inherited.length + offered.length === 0) return undefined
+  return { nodeId: owner.nodeId, owner, inherited, offered }
+}
+
+/** Whether an update leaves an anonymous volume in place. The user may have changed or removed its mount. */
+export function outlastsUpdate(before: TaskSpec = {}, after: TaskSpec = {}, target: string): boolean {
+  if (isTransientPath(target)) return false
+  const mount = findMountAt({ TaskTemplate: after }, target)
+  if (mount === undefined) return findMountAt({ TaskTemplate: before }, target) === undefined
+  return mount.Type === 'volume' && !mount.Source
 }
 
 /** Lists the other tasks of a task's slot that may still write on a node. */
@@ -88,17 +107,39 @@ export function listOtherWriters(view: View, task: Task, nodeId: string): readon
 
 /**
  * Returns the fields of a task's assignment that give it the anonymous volumes on this node. `insteadOf` names the task
- * that must end first, so that the volumes never have two writers.
+ * that must end first, so that the volumes do not have two writers.
  */
 export function planInheritance(
   view: View,
   task: Task,
   nodeId: string,
-): Pick<TaskAssignment, 'inherited' | 'insteadOf'> {
+): Pick<TaskAssignment, 'inherited' | 'offered' | 'insteadOf'> {
   const inheritance = findInheritedVolumes(view, task)
   if (inheritance?.nodeId !== nodeId) return {}
-  const writers = listOtherWriters(view, task, nodeId)
+  const { inherited, offered } = inheritance
+  const writers = mayOverlap(task, inheritance) ? [] : listOtherWriters(view, task, nodeId)
   const predecessor = writers.find(({ status }) => status.container !== undefined) ?? writers[0]
-  if (predecessor === undefined) return { inherited: inheritance.volumes }
-  return { inherited: inheritance.volumes, insteadOf: predecessor.id }
+  return {
+    ...(inherited.length > 0 && { inherited }),
+    ...(offered.length > 0 && { offered }),
+    ...fieldGroup({ insteadOf: predecessor?.id }),
+  }
+}
+
+/**
+ * Whether the task belongs to a start-first update, and may share the old task's volumes for a while, as it would share
+ * a named one. A database never may.
+ */
+export function mayOverlap(
+  task: Task,
+  { owner, offered }: { readonly owner: Task; readonly offered: readonly AnonymousVolume[] },
+): boolean {
+  const isDatabase = ({ name, target }: AnonymousVolume) =>
+    holdsDatabase(owner.spec.ContainerSpec, target) && isNeeded(owner, name)
+  return task.desiredState === TaskState.Running && offered.length > 0 && !offered.some(isDatabase)
+}
+
+/** Whether a task's anonymous volume is neither known to be empty nor forgotten. */
+export function isNeeded({ data }: Task, name: string): boolean {
+  return data?.unneededVolumes?.includes(name) !== true
 }

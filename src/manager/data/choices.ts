@@ -3,6 +3,7 @@
 // run on the node of the copy that lists them as `users`. A copy that they have left is marked as old.
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
+  anonymousName,
   buildReplicaIdentity,
   isChosen,
   isCurrent,
@@ -26,6 +27,7 @@ import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
 import type { VolumeRemoval } from '../../wire/calls/volume-calls.js'
+import { forgetAnonymousDatabase } from './anonymous-databases.js'
 import {
   listCopies,
   findCopy,
@@ -140,6 +142,8 @@ function needSeparateCopies(view: View, a: string, b: string): boolean {
 /** Implements `skep volume forget`: lets the replicas start without their data. See `Control.forgetVolume`. */
 export function forgetCopies(tx: Tx, name: string, node: string | undefined): readonly NodeRef[] {
   mustNotBeMoving(tx, name)
+  const anonymous = anonymousName.test(name) ? forgetAnonymousDatabase(tx, name) : undefined
+  if (anonymous !== undefined) return [anonymous]
   const volume = parseVolumeName(name)
   const copies = node === undefined ? chooseCopiesToForget(tx, volume) : findCopiesOnNode(tx, volume, node)
   for (const copy of copies) {

@@ -19,11 +19,12 @@ import {
   type Copy,
   type DataWait,
   type LocalVolume,
+  type NodeWait,
   type Task,
   type TaskData,
 } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
-import { isGlobal } from '../../model/services/service-mode.js'
+import { hasAtMostOneReplica, isGlobal } from '../../model/services/service-mode.js'
 import {
   isActiveTask,
   isDesired,
@@ -33,7 +34,10 @@ import {
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { findInheritedVolumes, listOtherWriters } from './anonymous.js'
+import { holdsDatabase } from '../../model/volumes/database-directories.js'
+import { findAnonymousDatabase } from './anonymous-databases.js'
+import { findInheritedVolumes, listOtherWriters, mayOverlap } from './anonymous.js'
+import { findTakenNodes } from './database-servers.js'
 import {
   listReachableCopies,
   listCopies,
@@ -80,6 +84,8 @@ export type Choice =
       readonly constraints: readonly Constraint[]
       readonly avoided: ReadonlySet<string>
       readonly lastNodeId?: string
+      /** The nodes that the task must never take, and why it waits if no other fits. */
+      readonly taken?: { readonly nodeIds: ReadonlySet<string>; readonly reason: DataWait }
     }
 
 export interface ChoiceContext {
@@ -104,6 +110,34 @@ const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 
 /** Decides where a pending task with local mounts goes. */
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
+  const { some, all } = findTakenNodes(context.view, task, context.placed)
+  if (all !== undefined) return wait(all)
+  const choice = followAnonymousDatabase(task, chooseByFiles(task, context), context)
+  if (choice.kind === 'wait') return choice
+  const [reason] = choice.kind === 'node' ? [some.get(choice.nodeId)] : some.values()
+  if (reason === undefined) return choice
+  return choice.kind === 'node'
+    ? wait(reason)
+    : { ...choice, taken: { nodeIds: new Set(some.keys()), reason } }
+}
+
+/** Keeps a database on the node with its anonymous volume. @param choice follows from the task's other mounts. */
+function followAnonymousDatabase(task: Task, choice: Choice, context: ChoiceContext): Choice {
+  const { view } = context
+  const database = findAnonymousDatabase(view, task)
+  if (database === undefined || choice.kind === 'wait') return choice
+  const { copy, target } = database
+  const { nodeId } = copy
+  if (choice.kind === 'node' && choice.nodeId === nodeId) return choice
+  const onNode = tryAnonymousNode(task, nodeId, context)
+  if (onNode !== undefined && choice.kind === 'anywhere') return onNode
+
+  const anonymous = { serviceName: task.serviceAnnotations.name, target }
+  if (onNode === undefined) return wait({ ...explainUnusable(copy, context), anonymous })
+  return wait({ kind: 'unfit', copy, reasons: ['the task has other data on another node'], anonymous })
+}
+
+function chooseByFiles(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
   // A task that already has its node, such as a global service's, can only wait for a lock.
   if (task.nodeId !== undefined) {
@@ -142,7 +176,14 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
 
   // The slot has no data yet. Its two tasks must create it on the same node.
   if (slotMate?.nodeId !== undefined) return { kind: 'node', nodeId: slotMate.nodeId, isTaken: true }
-  return preferScratchNode(task, chooseNodeForNewData(task, locations, context), context)
+  const forNewData = chooseNodeForNewData(task, locations, context)
+  const isFree =
+    forNewData.kind === 'anywhere' && forNewData.constraints.length + forNewData.avoided.size === 0
+  const inherits = isFree && findInheritedVolumes(view, task) !== undefined
+  return (
+    (inherits ? chooseAnonymousDataNode(task, context) : undefined) ??
+    preferScratchNode(task, forNewData, context)
+  )
 }
 
 /**
@@ -198,13 +239,29 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
  * Chooses the node with the anonymous volumes of the task or of its sidecars, if it can run the task. Many images
  * declare a `VOLUME` that holds nothing of value, so the task never waits for a node that cannot.
  */
-function chooseAnonymousDataNode(
+function chooseAnonymousDataNode(task: Task, context: ChoiceContext): Choice | undefined {
+  const { view, explainUnfit } = context
+  const inheritance = findInheritedVolumes(view, task)
+  if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
+  if (inheritance !== undefined && inheritance.offered.length > 0) {
+    const { owner, offered, nodeId } = inheritance
+    const hasDatabase = offered.some(({ target }) => holdsDatabase(owner.spec.ContainerSpec, target))
+    // As in Docker, an update spreads several replicas again, and start-first takes the node that has room.
+    const spreads = !hasAtMostOneReplica(findDeclaringSpec(view, task)) && !hasDatabase
+    if (spreads) return tryAnonymousNode(task, findLastSidecarNode(view, task), context)
+    if (mayOverlap(task, inheritance) && explainUnfit(nodeId).length > 0) return undefined
+  }
+  return tryAnonymousNode(task, inheritance?.nodeId ?? findLastSidecarNode(view, task), context)
+}
+
+/** Like `tryCopy`, for anonymous volumes. */
+function tryAnonymousNode(
   task: Task,
+  nodeId: string | undefined,
   { view, explainUnfit, fitsWithout }: ChoiceContext,
 ): Choice | undefined {
-  const node = view.nodes.get(findInheritedVolumes(view, task)?.nodeId ?? findLastSidecarNode(view, task))
+  const node = view.nodes.get(nodeId)
   if (node === undefined || node.status.state === 'down') return undefined
-  if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
   if (node.status.state !== 'ready') return { kind: 'wait' }
   if (explainUnfit(node.id).length === 0) return { kind: 'node', nodeId: node.id }
   const writers = listOtherWriters(view, task, node.id)
@@ -218,10 +275,12 @@ function chooseAnonymousDataNode(
 function preferScratchNode(task: Task, choice: Choice, context: ChoiceContext): Choice {
   if (choice.kind !== 'anywhere') return choice
   const { view, placed, explainUnfit, fitsWithout } = context
-  const lastTask = findNewestTask(placed(replicaName(task)).filter(hasStarted))
+  const inheritance = findInheritedVolumes(view, task)
+  const owner = inheritance?.offered.length ? inheritance.owner : undefined
+  const lastTask = owner ?? findNewestTask(placed(replicaName(task)).filter(hasStarted))
   if (lastTask?.nodeId === undefined) return choice
   // The last task had no files on its node's disk.
-  if (lastTask.status.data?.localMounts?.length === 0) return choice
+  if (owner === undefined && lastTask.status.data?.localMounts?.length === 0) return choice
 
   const { nodeId } = lastTask
   const running = findTaskSharingResources(view, task)
@@ -348,7 +407,7 @@ function explainSplitData(a: LocalVolume, b: LocalVolume, context: ChoiceContext
   }
 }
 
-function explainUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceContext): DataWait {
+function explainUnusable(record: Copy, { view, explainUnfit }: ChoiceContext): NodeWait {
   const copy = copyName(view, record)
   const node = view.nodes.get(copy.nodeId)
   if (node === undefined || node.status.state === 'down') {
@@ -362,7 +421,7 @@ function explainUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceCont
 
 // The reason to wait is stored in the task's status, so it names a copy instead of including the whole record.
 const volumeName = ({ type, source }: VolumeName): VolumeName => ({ type, source })
-const copyName = (view: View, copy: LocalVolume): Copy => ({
+const copyName = (view: View, copy: Copy): Copy => ({
   ...volumeName(copy),
   nodeId: copy.nodeId,
   hostname: getCopyHostname(view, copy),

@@ -4,9 +4,10 @@
 import { mayHaveData } from '../../model/volumes/data-check.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Service, Task } from '../../model/objects.js'
+import { hasAtMostOneReplica } from '../../model/services/service-mode.js'
+import { mayRun } from '../../model/tasks/task-predicates.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
-import { hasAtMostOneReplica } from './anonymous.js'
 import { listLeftVolumes, listOutdatedRecords, setKeptState, type VolumeWithOwner } from './kept-volumes.js'
 
 const backoff = { firstMs: 500, maxMs: 30_000 }
@@ -52,7 +53,8 @@ export function createKeptVolumeLoop(inspect: InspectData): LoopFactory {
 
     async function checkVolume({ volume, owner }: VolumeWithOwner): Promise<void> {
       const node = view.nodes.get(owner.nodeId)
-      if (node?.status.state !== 'ready') return
+      // A container may write its files as it stops.
+      if (node?.status.state !== 'ready' || mayRun(owner)) return
       const [facts] = (await inspect(node, [{ type: 'volume', source: volume.name }])) ?? []
       if (facts === undefined) throw new SwarmError('Unavailable', 'the node has not answered')
       const state = mayHaveData(facts) && facts.isUnwritten !== true ? 'written' : 'released'

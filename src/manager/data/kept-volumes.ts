@@ -2,10 +2,18 @@
 // restarted without such a volume, for example on another node, the volume may hold the only copy of its data. This
 // file decides which volumes to keep, until a user mounts or deletes them. See DESIGN.md.
 import { isDeepStrictEqual } from 'node:util'
-import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
+import { groupBy } from '../../env/group-by.js'
+import { anonymousDataFeature, clusterVersion } from '../../model/cluster/cluster-version.js'
+import { holdsDatabase } from '../../model/volumes/database-directories.js'
 import { volumeKey } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
-import type { AnonymousVolume, KeptVolume, Service, Task } from '../../model/objects.js'
+import {
+  createdClusterMs,
+  type AnonymousVolume,
+  type KeptVolume,
+  type Service,
+  type Task,
+} from '../../model/objects.js'
 import { findMountAt } from '../../model/volumes/service-data.js'
 import {
   isCandidate,
@@ -15,10 +23,13 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
-import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
+import { isSameContainer, isTransientPath, listAnonymousVolumes } from './anonymous.js'
 
-/** Directories that hold only temporary files, caches and logs, according to the Filesystem Hierarchy Standard. */
-const transientPath = /^(\/var)?\/(tmp|run|cache|log)(\/|$)/
+/**
+ * How many written volumes that updates have left at one path are kept, besides the first. The first has the files of
+ * the longest time.
+ */
+const maxRecentVolumes = 2
 
 /** An anonymous volume, with the last task that has run on it. */
 export interface VolumeWithOwner {
@@ -26,13 +37,10 @@ export interface VolumeWithOwner {
   readonly owner: Task
 }
 
-/**
- * Whether a path is known to have data: a label says so, or it is a database's directory. Such a volume is kept even
- * after an update or a scaling to 0.
- */
+/** Whether a path is known to have data: a label says so, or it is a database's directory. */
 export function isKnownData({ spec }: Service, target: string): boolean {
   const kind = declaredKind(spec, target)
-  return kind === undefined ? isDatabaseDirectory(target) : kind === 'data'
+  return kind === undefined ? holdsDatabase(spec.TaskTemplate?.ContainerSpec, target) : kind === 'data'
 }
 
 /** Returns the volumes that the service's tasks must list in `keptVolumes`. Writes nothing. */
@@ -51,7 +59,19 @@ function planKeptVolumes(view: View, service: Service): readonly VolumeWithOwner
       planned.push({ owner, volume: isUnwanted ? { ...volume, state: 'released' } : volume })
     }
   }
-  return planned
+  return releaseSurplus(planned)
+}
+
+/** An image that ships files in its `VOLUME` leaves a volume at each update, and those must not fill the disk. */
+function releaseSurplus(planned: readonly VolumeWithOwner[]): readonly VolumeWithOwner[] {
+  const fromUpdates = planned
+    .filter(({ volume }) => volume.isFromUpdate && volume.state === 'written')
+    .sort((a, b) => createdClusterMs(a.owner) - createdClusterMs(b.owner))
+  const byTarget = groupBy(fromUpdates, ({ volume }) => volume.target)
+  const surplus = [...byTarget.values()].flatMap((left) => left.slice(1, -maxRecentVolumes))
+  return planned.map((left) =>
+    surplus.includes(left) ? { ...left, volume: { ...left.volume, state: 'released' } } : left,
+  )
 }
 
 /** Lists the tasks that have run in a task's slot after it. */
@@ -80,22 +100,25 @@ function judgeVolume(
   const replicas = service.spec.Mode?.Replicated?.Replicas ?? Infinity
   if (replicas > 1 || mustComplete(view, service)) return undefined
   const isData = isKnownData(service, target)
+  if (!isData && isTransientPath(target)) return undefined
   const volume = { name, target, state: 'unchecked' } as const
   const [next] = later.toSorted((a, b) => (findNewestTask([a, b]) === a ? 1 : -1))
   // No task has followed. The volume is left behind only if the service was scaled to 0.
   if (next === undefined) {
     const isScaledAway = replicas === 0 && owner.slot === 1 && isMarkedForRemoval(owner)
-    return isScaledAway && isData ? volume : undefined
+    return isScaledAway ? volume : undefined
   }
   // An update has replaced the task.
   if (!isSameContainer(owner.spec, next.spec)) {
     // `skep deploy` swaps an anonymous volume for a named one only with the user's consent.
     const isAgreed =
       next.origin?.fromCompose === true && findMountAt({ TaskTemplate: next.spec }, target)?.Source
-    return isData && !isAgreed ? volume : undefined
+    if (isAgreed) return undefined
+    return isData || clusterVersion(view) < anonymousDataFeature.since
+      ? volume
+      : { ...volume, isFromUpdate: true }
   }
   // The same container has restarted without its volume, for example on another node.
-  if (!isData && transientPath.test(target)) return undefined
   // A task that keeps crashing tries one node after another, and gets a new volume on each. Only the first of these
   // volumes has data, so keep one volume per crash loop.
   const { firstFailureId, quickFailures = 0 } = next.restart ?? {}

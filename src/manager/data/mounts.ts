@@ -20,6 +20,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/schema.js'
+import { findAnonymousDatabase } from './anonymous-databases.js'
 import { listCopies, findReplicaService, exposes } from './copies.js'
 import { findCurrentTask } from '../policy/current-task.js'
 
@@ -190,7 +191,7 @@ export function followsData(view: View, task: Task): boolean {
  * Draining that node stops it without a replacement.
  */
 export function isTiedToNode(view: View, task: Task): boolean {
-  if (followsData(view, task)) return true
+  if (followsData(view, task) || findAnonymousDatabase(view, task) !== undefined) return true
   return view.nodes.unsorted().every(({ id, witness }) => id === task.nodeId || witness)
 }
 

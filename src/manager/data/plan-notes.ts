@@ -2,7 +2,9 @@
 // ties it to node-2`.
 import { isDeepStrictEqual } from 'node:util'
 import { listRequiredNodes } from '../../model/placement/constraint.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import {
+  buildReplicaIdentity,
   isChosen,
   isTemplate,
   isWithin,
@@ -80,7 +82,7 @@ function listNotes(
     if (mounts.length === 0) continue
     notes.push(buildTieNote(view, spec, mounts))
     const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
-    if (spec.UpdateConfig?.Order === 'start-first') {
+    if (spec.UpdateConfig?.Order === 'start-first' && !findDatabaseMount(buildReplicaIdentity({ spec }, 1))) {
       for (const { target } of written) notes.push({ kind: 'overlap', name: spec.Name, target })
     }
     for (const { type, source } of written) {

@@ -4,7 +4,7 @@ import { fullVisibility, foreignService } from '../../model/access/visibility.js
 import { formatSecond } from '../../model/volumes/data-check.js'
 import { describeLock } from '../../model/volumes/lock.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
-import type { Copy, DataWait } from '../../model/objects.js'
+import type { AnonymousVolume, Copy, DataWait, NodeWait } from '../../model/objects.js'
 import { argv, quoteCommand, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
@@ -38,6 +38,10 @@ export function describeWait(
   wait: DataWait,
   visibility = fullVisibility,
 ): readonly [cause: string, ...remedies: DataRemedy[]] {
+  if ('anonymous' in wait) {
+    const { anonymous, ...named } = wait
+    if (anonymous !== undefined) return describeAnonymousWait(view, named, anonymous)
+  }
   const location = 'copy' in wait ? formatLocation(view, wait.copy) : ''
   switch (wait.kind) {
     case 'locked': {
@@ -69,9 +73,20 @@ export function describeWait(
         },
       ]
     case 'duplicate': {
-      const { serviceName, volume } = wait
-      const cause = `runs the same program on ${volumeKey(volume)}`
+      const { serviceName, volume, server } = wait
+      const cause =
+        server === undefined
+          ? `runs the same program on ${volumeKey(volume)}`
+          : `has its database in ${volumeKey(volume)}, which only one server may use`
       const duplicate = findReplicaService(view, serviceName)
+      if (server === 'replica') {
+        const scale = { goal: 'keep one replica', command: argv('docker service scale', `${serviceName}=1`) }
+        return [
+          `another replica of ${serviceName} ${cause}`,
+          ...(duplicate?.spec.Mode?.Replicated ? [scale] : []),
+          { goal: 'give each replica its own volume' },
+        ]
+      }
       if (duplicate === undefined || !visibility.includes(getStackName(duplicate)))
         return [
           `${foreignService} ${cause}`,
@@ -164,6 +179,41 @@ export function describeWait(
     default:
       return wait satisfies never
   }
+}
+
+/** Like `describeWait`. The commands that move or choose a copy work only once the service mounts it by name. */
+function describeAnonymousWait(
+  view: View,
+  wait: NodeWait,
+  { serviceName, target }: NonNullable<NodeWait['anonymous']>,
+): readonly [cause: string, ...remedies: DataRemedy[]] {
+  const [cause, ...remedies] = describeWait(view, wait)
+  const text = `its database in ${target} is in an anonymous volume, and ${cause}`
+  const byName = mountByNameCommand(serviceName, { name: wait.copy.source, target })
+  if (wait.kind !== 'down' && wait.kind !== 'removed')
+    return [
+      text,
+      ...remedies.slice(0, 1),
+      { goal: 'name the volume, so that you can move it', command: byName },
+    ]
+  const forget = suggestRestoreOrForget(view, wait.copy)
+  if (wait.sameHostnameNodeId !== undefined)
+    return [text, { goal: 'use the data there, if that is the same host', command: byName }, ...forget]
+  return wait.kind === 'down' ? [text, ...remedies] : [text, ...forget]
+}
+
+/** Returns the command that turns an anonymous volume into a named one. */
+export function mountByNameCommand(serviceName: string, { name, target }: AnonymousVolume): Argv {
+  const mount = `type=volume,source=${name},${csvField(`target=${target}`)}`
+  return argv('docker service update --detach', { '--mount-add': mount }, serviceName)
+}
+
+/**
+ * Quotes a field of `--mount`, which the docker CLI parses as CSV. The path comes from an image's `VOLUME`, so it may
+ * contain any character.
+ */
+function csvField(text: string): string {
+  return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
 /**

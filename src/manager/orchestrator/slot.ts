@@ -13,6 +13,7 @@ import {
   runsAsDesired,
   runsOnlyOnce,
 } from '../../model/tasks/task-predicates.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback, isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { canJoinOverlays, isDraining, type NodeOf } from './node.js'
@@ -173,6 +174,8 @@ export function chooseUpdateOrder(
   const { service } = context
   // An automatic rollback can combine a fixed address with the order of another spec.
   if ([service.spec.Labels, task.serviceAnnotations.labels].some(hasFixedAddress)) return 'stop-first'
+  // Two servers would damage a database.
+  if (findDatabaseMount(task) !== undefined) return 'stop-first'
   // Rebalancing is optional, so it must cause no downtime.
   if (getMoveTarget(task, context) !== undefined) return 'start-first'
 

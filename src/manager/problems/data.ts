@@ -15,6 +15,7 @@ import {
   replicaName,
   volumeKey,
 } from '../../model/volumes/local-volumes.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import { scratchLabel } from '../../model/volumes/mount-kinds.js'
 import {
   getHostname,
@@ -39,7 +40,14 @@ import { listDroppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { listCopies, findCopy, getCopyHostname, findReadyNode, findReplicaService } from '../data/copies.js'
-import { describeWait, suggestRestore, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
+import {
+  describeWait,
+  mountByNameCommand,
+  suggestRestore,
+  useCommand,
+  describeRemedy,
+  type DataRemedy,
+} from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import {
   blameDownNode,
@@ -98,11 +106,10 @@ export function findLeftVolumeProblems(view: View, service: Service): readonly P
     const hasData = state === 'written' || (isKnownData(service, target) && node?.status.state !== 'ready')
     if (node === undefined || !hasData || !isReplaced(view, owner)) continue
     const hostname = nodeArgument(view, node)
-    const update = (options: Record<string, string>) => argv('docker service update --detach', options, name)
     const remedies: Remedy[] = [
       {
         text: `${node.status.state === 'ready' ? 'Mount' : `Bring ${hostname} back. Then mount`} that volume by its name, so that ${name} returns to it and stays there. What it has written since then stays behind. In a Compose file, add the volume as external.`,
-        command: update({ '--mount-add': `type=volume,source=${source},${csvField(`target=${target}`)}` }),
+        command: mountByNameCommand(name, volume),
       },
       {
         text: 'If you do not need these files, delete them.',
@@ -113,7 +120,7 @@ export function findLeftVolumeProblems(view: View, service: Service): readonly P
     if (label !== undefined)
       remedies.push({
         text: `If the files in ${commandLine([target])} are always scratch, say so. Skep then deletes such volumes.`,
-        command: update({ '--label-add': label }),
+        command: argv('docker service update --detach', { '--label-add': label }, name),
       })
     problems.push({
       id: problemId('anonymous', source),
@@ -124,14 +131,6 @@ export function findLeftVolumeProblems(view: View, service: Service): readonly P
     })
   }
   return problems
-}
-
-/**
- * Quotes a field of `--mount`, which the docker CLI parses as CSV. The path comes from an image's `VOLUME`, so it may
- * contain any character.
- */
-function csvField(text: string): string {
-  return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
 /**
@@ -363,6 +362,8 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
         : location.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)
+  // The label would let a second server start.
+  if (dataWait?.kind === 'duplicate' && findDatabaseMount(task) !== undefined) return []
   const spec = findDeclaringSpec(view, task)
   // Do not suggest scratch for a path that the user backs up or has named in `skep.data`. The value `all` does not
   // count, because `skep deploy` adds it automatically.

@@ -1,4 +1,5 @@
 import { deleteFrom, getOrInsert } from '../../env/maps.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { awaitsScheduling, isAssigned } from '../../model/tasks/task-predicates.js'
@@ -78,7 +79,11 @@ export class DataTasks {
   }
 
   #place(task: Task): void {
-    const keys = [replicaName(task), ...listTaskMounts(task).map(volumeKey)]
+    const database = findDatabaseMount(task)
+    const keys = [
+      replicaName(task),
+      ...[...listTaskMounts(task), ...(database ? [database] : [])].map(volumeKey),
+    ]
     this.#keys.set(task.id, keys)
     for (const key of keys) getOrInsert(this.#placed, key, () => new Map()).set(task.id, task)
   }

@@ -9,6 +9,7 @@ import { getDependencyWait } from '../../model/services/releases.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import { isDesired, isRunning, runsAsDesired, findNewestTask } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
+import { findAnonymousDatabase } from '../data/anonymous-databases.js'
 import { waitText } from '../data/waits.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
 import { listOtherSlotTasks } from '../policy/successors.js'
@@ -72,8 +73,13 @@ export async function explainTask(
   const requirements = getRequirements(task, facts, visibility)
   const nameTask = (taskId: string) => describeTask(view, taskId, visibility)
   const locations = findDataLocations(view, task)
+  const database = findAnonymousDatabase(view, task)
+  const anonymous = database === undefined ? [] : [database.copy]
   const withData = (verdict: NodeVerdict): NodeVerdict => {
-    const missing = listMissingVolumes(locations, verdict.nodeId)
+    const missing = [
+      ...listMissingVolumes(locations, verdict.nodeId),
+      ...anonymous.filter(({ nodeId }) => nodeId !== verdict.nodeId),
+    ]
     const reasons = [
       ...verdict.reasons,
       ...missing.map((copy) => ({ filter: 'local data', text: formatLocation(view, copy) })),
@@ -90,7 +96,9 @@ export async function explainTask(
   return {
     summary: summarizeTask(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
-    localData: locations.flatMap(listRequiredCopies).map((copy) => formatLocation(view, copy)),
+    localData: [...locations.flatMap(listRequiredCopies), ...anonymous].map((copy) =>
+      formatLocation(view, copy),
+    ),
     nodes: verdicts.sort(byName),
   }
 }

@@ -4,6 +4,7 @@
 // has ended.
 import { isDeepStrictEqual } from 'node:util'
 import { getTaskVisibility } from '../../model/access/visibility.js'
+import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
@@ -173,8 +174,8 @@ export class Planner {
     const isAlone = this.#isPlacedAlone(task)
     if (isAlone) this.#dataTasks.set(task)
     else this.#dataTasks.delete(task.id)
-    // A sidecar may be waiting for this task to run.
-    if (mayOwnNetwork(this.#facts.view, task)) this.#dataTasks.retry()
+    // A sidecar may be waiting for this task to run, and a successor for its anonymous volume.
+    if (mayOwnNetwork(this.#facts.view, task) || task.data?.unneededVolumes) this.#dataTasks.retry()
     // If the task replaces another one, discard the cached plan, which still counts the replaced task when spreading.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
@@ -194,7 +195,7 @@ export class Planner {
   /** Whether the task belongs in `DataTasks`, because its data or its network decides its node. */
   #isPlacedAlone(task: Task): boolean {
     const { view } = this.#facts
-    if (hasLocalMounts(task)) return true
+    if (hasLocalMounts(task) || findDatabaseMount(task) !== undefined) return true
     return (
       awaitsScheduling(task) &&
       (findInheritedVolumes(view, task) !== undefined || mayShareNetwork(view, task))
@@ -423,24 +424,26 @@ export class Planner {
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const allowed = requirements.sharedNetwork?.nodeIds
     const visibility = getTaskVisibility(task)
+    const explainUnfit = (nodeId: string) => {
+      const state = this.nodes.get(nodeId)
+      if (state === undefined) return [`node ${nodeId} not found`]
+      const { reasons } = evaluateNode(state, requirements, (id) => describeTask(view, id, visibility))
+      return reasons.map(({ text }) => text)
+    }
     const choice = chooseByData(task, {
       view,
       placed: (key) => this.#dataTasks.placed(key),
-      explainUnfit: (nodeId) => {
-        const state = this.nodes.get(nodeId)
-        if (state === undefined) return [`node ${nodeId} not found`]
-        return evaluateNode(state, requirements, (id) => describeTask(view, id, visibility)).reasons.map(
-          ({ text }) => text,
-        )
-      },
+      explainUnfit,
       fitsWithout: (nodeId, others) =>
         allowed?.includes(nodeId) !== false && fitsWithout(this.#facts, task, nodeId, others),
     })
-    if (choice.kind === 'wait') {
-      const dataWait = choice.reason
-      if (dataWait === undefined) return undefined
-      return { kind: 'explain', taskId: task.id, reason: waitText(view, dataWait, visibility), dataWait }
-    }
+    const explainWait = (dataWait: DataWait): Decision => ({
+      kind: 'explain',
+      taskId: task.id,
+      reason: waitText(view, dataWait, visibility),
+      dataWait,
+    })
+    if (choice.kind === 'wait') return choice.reason && explainWait(choice.reason)
     if (choice.kind === 'node') {
       const instead =
         choice.isTaken === true ? this.#placeInstead(task, requirements, choice.nodeId) : undefined
@@ -448,20 +451,26 @@ export class Planner {
     }
 
     // No data ties the task to a node. Try the strictest preferences first, and drop one after the other.
-    const { lastNodeId } = choice
-    const near =
-      lastNodeId === undefined ? requirements : { ...requirements, preferredNodes: new Set([lastNodeId]) }
+    const { lastNodeId, taken } = choice
+    const near: Requirements = {
+      ...requirements,
+      ...(lastNodeId !== undefined && { preferredNodes: new Set([lastNodeId]) }),
+      ...(taken && { avoidedNodes: taken.nodeIds }),
+    }
     const forGroup = { ...near, constraints: [...requirements.constraints, ...choice.constraints] }
     const preferences: Requirements[] = []
-    if (choice.avoided.size > 0) preferences.push({ ...forGroup, avoidedNodes: choice.avoided })
+    if (choice.avoided.size > 0)
+      preferences.push({ ...forGroup, avoidedNodes: new Set([...choice.avoided, ...(taken?.nodeIds ?? [])]) })
     if (choice.constraints.length > 0) preferences.push(forGroup)
-    if (lastNodeId !== undefined || allowed !== undefined) preferences.push(near)
+    if (lastNodeId !== undefined || allowed !== undefined || taken !== undefined) preferences.push(near)
     for (const preferred of preferences) {
       const [placement] = this.#placeAll([task], preferred, nowMs, () =>
         this.#newPlan(task, preferred, nowMs),
       )
       if (placement !== undefined) return toAssignment(placement)
     }
+    if (taken !== undefined && [...taken.nodeIds].some((nodeId) => explainUnfit(nodeId).length === 0))
+      return this.#placeInstead(task, near) ?? explainWait(taken.reason)
     if (allowed !== undefined)
       return this.#confirm({ task, triedAt: undefined, reason: undefined }, allowed[0])
     return this.#placeOne(task, nowMs)

@@ -288,9 +288,9 @@ function buildExpectedDataFields(tx: Tx, task: Task, nodeId: string): Pick<Task,
 /** Returns the fields other than `nodeId` that an assignment sets on a task. */
 function assignedFields(
   { nowMs }: Tx,
-  fields: Assignment & Pick<TaskAssignment, 'inherited' | 'networkOwnerId'>,
+  fields: Assignment & Pick<TaskAssignment, 'inherited' | 'offered' | 'networkOwnerId'>,
 ) {
-  const { generics, volumes, preassigned, insteadOf, inherited, networkOwnerId } = fields
+  const { generics, volumes, preassigned, insteadOf, inherited, offered, networkOwnerId } = fields
   const message = preassigned
     ? 'scheduler confirmed task can run on preassigned node'
     : 'scheduler assigned task to node'
@@ -299,6 +299,7 @@ function assignedFields(
     ...(volumes.length > 0 && { volumes }),
     insteadOf,
     inherited,
+    offered,
     networkOwnerId,
   })
   return {

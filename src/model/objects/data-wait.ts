@@ -31,6 +31,8 @@ export type DataWait =
       readonly kind: 'duplicate'
       readonly volume: Pick<Copy, 'type' | 'source'>
       readonly serviceName: string
+      /** Set if that is a database's server: another replica of the same service, or another service. */
+      readonly server?: 'replica' | 'service'
     }
   /** A restored swarm has not found the copy's files, or has found newer ones on another node. */
   | {
@@ -44,13 +46,23 @@ export type DataWait =
    * outdated copy of `moves`.
    */
   | { readonly kind: 'apart'; readonly stays: Copy; readonly moves: Copy; readonly oldSinceMs?: number }
-  /** The copy's node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
-  | { readonly kind: 'down' | 'removed'; readonly copy: Copy; readonly sameHostnameNodeId?: string }
-  | { readonly kind: 'disconnected' | 'drained' | 'paused'; readonly copy: Copy }
-  /** The scheduler's filters reject the copy's node. Their `reasons` are only for display. */
-  | { readonly kind: 'unfit'; readonly copy: Copy; readonly reasons: readonly string[] }
+  | NodeWait
   /** Another task on the copy's node must stop first. */
   | { readonly kind: 'occupied'; readonly copy: Copy; readonly taskName: string }
+
+/** The node that has a copy cannot run the task. */
+export type NodeWait = {
+  readonly copy: Copy
+  /** Set if the copy is an anonymous volume, which has no `LocalVolume`. `target` is its path in the container. */
+  readonly anonymous?: { readonly serviceName: string; readonly target: string }
+} &
+  /** The node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
+  (
+    | { readonly kind: 'down' | 'removed'; readonly sameHostnameNodeId?: string }
+    | { readonly kind: 'disconnected' | 'drained' | 'paused' }
+    /** The scheduler's filters reject the node. Their `reasons` are only for display. */
+    | { readonly kind: 'unfit'; readonly reasons: readonly string[] }
+  )
 
 export interface LockedVolume {
   readonly volume: Pick<LocalVolume, 'type' | 'source'>

@@ -108,6 +108,8 @@ export interface TaskAssignment {
   readonly volumes?: readonly TaskVolume[]
   /** The anonymous volumes that the task takes over from an earlier task of its slot. */
   readonly inherited?: readonly AnonymousVolume[]
+  /** Like `inherited`, after an update. The node mounts only those at whose paths the image ships no files. */
+  readonly offered?: readonly AnonymousVolume[]
   /**
    * The ID of a task that still has a port, resources or data that this one needs. The node may prepare this task, but
    * not start it. The scheduler removes the field when the other task has ended.
@@ -128,9 +130,11 @@ export interface KeptVolume extends AnonymousVolume {
   readonly state: 'unchecked' | 'written' | 'released'
   /** Set if the replica has left the volume in a crash loop: the `TaskRestart.firstFailureId` of that loop. */
   readonly firstFailureId?: string
+  /** Set if an update has left the volume, and nothing says that it has data. Only a few of these are kept. */
+  readonly isFromUpdate?: true
 }
 
-/** The state that `manager/data` keeps for a task with local volumes or bind mounts. */
+/** The state that `manager/data` keeps for a task with volumes or bind mounts. */
 export interface TaskData {
   /**
    * Set once the leader has searched the nodes for data whose location is not recorded. Lists the IDs of the nodes that
@@ -146,6 +150,8 @@ export interface TaskData {
   readonly hasNewImage?: true
   /** Set once the data is recorded in `localVolumes`, so that this happens only once. */
   readonly isRecorded?: true
+  /** The anonymous volumes at a database's directory that no later task waits for: they are empty, or forgotten. */
+  readonly unneededVolumes?: readonly string[]
 }
 
 /** Requests from users and control loops to end or replace the task. Several can be set at once. */

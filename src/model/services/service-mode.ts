@@ -21,3 +21,9 @@ export function isGlobal(spec: ServiceSpec): boolean {
   const mode = getServiceMode(spec)
   return mode === 'global' || mode === 'global-job'
 }
+
+/** Whether a service is replicated, and has one replica or none. */
+export function hasAtMostOneReplica(spec: ServiceSpec): boolean {
+  const replicas = spec.Mode?.Replicated?.Replicas
+  return replicas !== undefined && replicas <= 1
+}

@@ -3,8 +3,9 @@
 // `skep.data` and `skep.scratch` override the defaults. See `manager/data/DESIGN.md`.
 import { memoize } from '../../env/memoize.js'
 import { readValidLabel } from '../labels/index.js'
+import { holdsDatabase } from './database-directories.js'
 import { isTemplate, listSpecMounts, volumeKey, type LocalMount } from './local-volumes.js'
-import { isGlobal } from '../services/service-mode.js'
+import { hasAtMostOneReplica, isGlobal } from '../services/service-mode.js'
 import type { ServiceSpec } from '../spec/index.js'
 
 export type MountKind = 'data' | 'scratch'
@@ -35,7 +36,8 @@ export function isData(
   const kind = declaredKind(spec, mount.target)
   if (kind !== undefined) return kind === 'data'
   if (spec.Labels?.['skep.backup'] !== undefined) return true
-  return mount.type !== 'bind' && !isInterchangeableVolume(spec, mount.target)
+  if (mount.type !== 'bind') return !isInterchangeableVolume(spec, mount.target)
+  return hasAtMostOneReplica(spec) && holdsDatabase(spec.TaskTemplate?.ContainerSpec, mount.target)
 }
 
 /**

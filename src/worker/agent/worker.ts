@@ -316,7 +316,8 @@ export class Worker implements TaskManagerHost {
     if (task.assignment?.volumes !== undefined) await this.#helpers.clusterVolumes?.mountAll(task, signal)
     // After a long partition, an old task may still be writing to this task's volumes. Wait for the pending removals of
     // earlier tasks of the same replica, and of tasks that use one of its single-writer cluster volumes.
-    if (!hasLocalMounts(task) && !task.assignment?.volumes && !task.assignment?.inherited) return
+    const { volumes, inherited, offered } = task.assignment ?? {}
+    if (!hasLocalMounts(task) && !volumes && !inherited && !offered) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(
       (other) => replicaName(other.task) === replicaName(task) || competeForVolume(task, other.task),

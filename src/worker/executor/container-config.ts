@@ -9,7 +9,7 @@ import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '
 import { parseContainerOptions } from '../../model/services/container-options.js'
 import { localDigestOfTask, localImageTag } from '../../model/images/local-images.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
-import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
+import { predefinedNetworkLabel, taskName, type AnonymousVolume } from '../../model/objects.js'
 import { isInteractive } from '../../model/services/one-off.js'
 import { isSidecar } from '../../model/services/sidecars.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
@@ -49,6 +49,13 @@ export function requireContainerSpec(
     throw new TaskError(imageRequiredText, { failure: 'image' })
   const volumes = task.assignment?.inherited ?? task.migrated?.volumes ?? []
   return volumes.length === 0 ? spec : { ...spec, Mounts: withNamedVolumes(spec.Mounts ?? [], volumes) }
+}
+
+/** Returns the task as it is once its node has accepted these of the offered volumes. */
+export function withAcceptedVolumes(task: AssignedTask, accepted: readonly AnonymousVolume[]): AssignedTask {
+  if (accepted.length === 0) return task
+  const inherited = [...(task.assignment?.inherited ?? []), ...accepted]
+  return { ...task, assignment: { ...task.assignment, inherited } }
 }
 
 /**

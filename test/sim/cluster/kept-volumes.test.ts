@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { runsAsDesired } from '../../../src/model/tasks/task-predicates.js'
+import { isLive, isRunning, runsAsDesired } from '../../../src/model/tasks/task-predicates.js'
 import type { Cluster } from './cluster.js'
 import { Invariants } from './invariants.js'
 import type { Machine } from './machine.js'
@@ -73,13 +73,23 @@ class Swarm {
     }))
   }
 
-  /** Reboots the task's host slowly enough for the task to move. */
-  async reboot(whileDown?: () => unknown): Promise<void> {
+  /** The error of the only task that is meant to run. */
+  get waitText(): string {
+    assert.ok(!this.tasks.some(runsAsDesired))
+    return this.tasks.find(isLive)?.status.err ?? assert.fail('no task waits')
+  }
+
+  async failNode(): Promise<void> {
     const { machine } = this.running
     machine.kill()
     killContainers(machine)
     await this.wait(90_000)
-    await whileDown?.()
+  }
+
+  /** Reboots the task's host slowly enough for the task to move. */
+  async reboot(): Promise<void> {
+    const { machine } = this.running
+    await this.failNode()
     await this.cluster.start(machine)
     await this.wait()
     assert.notEqual(this.running.machine, machine)
@@ -134,27 +144,137 @@ scene(
     assert.deepEqual(swarm.alarms, [alarm])
     await swarm.update(() => ({ Mode: { Replicated: { Replicas: 0 } } }))
     assert.ok(swarm.volumes.includes(volume))
+    await swarm.update(() => ({ Mode: { Replicated: { Replicas: 1 } } }))
     await swarm.manager.control.removeService({ id: 'db' })
     await swarm.wait()
     assert.deepEqual([swarm.volumes, swarm.tasks, swarm.alarms], [[volume], [], []])
   },
 )
 
-scene('a database is reported while its old node is still down', databasePath, async (swarm) => {
-  await swarm.reboot(() => assert.equal(swarm.alarms.length, 1))
+scene('a database waits for its dead node, and returns to its volume', databasePath, async (swarm) => {
+  const before = swarm.running
+  await swarm.failNode()
+  assert.match(
+    swarm.waitText,
+    /its database in \S+ is in an anonymous volume, and volume \w+ is on host\d, which is down/,
+  )
+  // An update must not set it free.
+  await swarm.updateContainer({ Env: ['A=1'] })
+  assert.match(swarm.waitText, /which is down/)
+  await swarm.cluster.start(before.machine)
+  await swarm.wait()
+  assert.deepEqual([swarm.running.volume, swarm.alarms], [before.volume, []])
+})
+
+scene('a database starts elsewhere once its volume is forgotten', databasePath, async (swarm) => {
+  const { volume, machine } = swarm.running
+  await swarm.failNode()
+  assert.ok(swarm.waitText.includes(`'skep volume forget ${volume}'`), swarm.waitText)
+  await swarm.manager.control.forgetVolume({ name: volume })
+  await swarm.wait()
+  assert.notEqual(swarm.running.machine, machine)
+  assert.equal(swarm.alarms.length, 1)
+})
+
+scene('a database waits for a node that was removed', databasePath, async (swarm) => {
+  const { volume } = swarm.running
+  const id = swarm.tasks[0]?.nodeId ?? assert.fail()
+  await swarm.failNode()
+  await swarm.manager.control.removeNode({ id, force: true })
+  await swarm.wait()
+  assert.match(swarm.waitText, /which was removed from the swarm/)
+  await swarm.manager.control.forgetVolume({ name: volume })
+  await swarm.wait()
+  assert.notEqual(swarm.running.volume, volume)
+})
+
+scene('a database waits for its drained node', databasePath, async (swarm) => {
+  const { volume } = swarm.running
+  const nodeId = swarm.tasks[0]?.nodeId ?? assert.fail()
+  const setAvailability = async (Availability: string) => {
+    const { id, version, spec } = swarm.manager.view.nodes.get(nodeId) ?? assert.fail()
+    await swarm.manager.control.updateNode({ id, version, spec: { ...spec, Availability } })
+    await swarm.wait()
+  }
+  await setAvailability('drain')
+  assert.match(swarm.waitText, /which is drained: run 'docker node update .*--mount-add type=volume,source=/)
+  await setAvailability('active')
+  assert.equal(swarm.running.volume, volume)
+})
+
+scene('a database stays on its node in a crash loop', databasePath, async (swarm) => {
+  const { volume, machine } = swarm.running
+  for (let count = 0; count < 8; count++) {
+    killContainers(machine)
+    await swarm.wait(10_000)
+  }
+  assert.equal(swarm.running.volume, volume)
+})
+
+for (const [path, mostWriters] of [
+  ['/data', 2],
+  [databasePath, 1],
+] as const)
+  scene(
+    `a start-first update carries ${path} over, with at most ${mostWriters} running`,
+    path,
+    async (swarm) => {
+      const { volume } = swarm.running
+      let most = 0
+      swarm.manager.store.watch(() => {
+        most = Math.max(most, swarm.tasks.filter(isRunning).length)
+      })
+      await swarm.updateContainer({ Image: 'app:2' })
+      assert.deepEqual([swarm.running.volume, most], [volume, mostWriters])
+    },
+    { UpdateConfig: { Order: 'start-first' } },
+  )
+
+scene(
+  'a task that is no database follows a new constraint, and its volume is kept',
+  '/data',
+  async (swarm) => {
+    const { volume, machine } = swarm.running
+    await swarm.update(({ TaskTemplate }) => ({
+      TaskTemplate: { ...TaskTemplate, Placement: { Constraints: [`node.hostname!=${machine.name}`] } },
+    }))
+    assert.notEqual(swarm.running.machine, machine)
+    assert.deepEqual([swarm.volumes.includes(volume), swarm.alarms.length], [true, 1])
+  },
+)
+
+scene('updates that each leave a volume keep the first and the latest two', '/data', async (swarm) => {
+  const left: string[] = []
+  for (let count = 0; count < 5; count++) {
+    left.push(swarm.running.volume)
+    const Constraints = ['node.role==worker', `node.hostname!=${swarm.running.machine.name}`]
+    await swarm.update(({ TaskTemplate }) => ({
+      TaskTemplate: { ...TaskTemplate, ForceUpdate: count + 1, Placement: { Constraints } },
+    }))
+  }
+  await swarm.restartOften()
+  assert.deepEqual(
+    left.map((name) => swarm.volumes.includes(name)),
+    [true, false, false, true, true],
+  )
 })
 
 scene('a service returns to its volume if it mounts that by name', '/data', async (swarm) => {
   const before = swarm.running
   await swarm.reboot()
+  const interim = swarm.running.volume
   await swarm.updateContainer({ Mounts: [{ Type: 'volume', Source: before.volume, Target: '/data' }] })
   assert.deepEqual(
-    [swarm.running.machine.name, swarm.running.volume, swarm.alarms],
-    [before.machine.name, before.volume, []],
+    [
+      swarm.running.machine.name,
+      swarm.running.volume,
+      swarm.alarms.map((text) => /volume (\w+) on/.exec(text)?.[1]),
+    ],
+    [before.machine.name, before.volume, [interim.slice(0, 12)]],
   )
   await swarm.manager.control.removeService({ id: 'db' })
   await swarm.wait()
-  assert.deepEqual(swarm.volumes, [before.volume])
+  assert.deepEqual(new Set(swarm.volumes), new Set([before.volume, interim]))
 })
 
 scene('skep.scratch ends the problem, and lets the volume go', '/data', async (swarm) => {
@@ -166,14 +286,16 @@ scene('skep.scratch ends the problem, and lets the volume go', '/data', async (s
   assert.ok(!swarm.volumes.includes(volume))
 })
 
-scene("a database's volume outlasts a scaling to 0, and an update", databasePath, async (swarm) => {
-  const { volume } = swarm.running
-  for (const Replicas of [0, 1]) await swarm.update(() => ({ Mode: { Replicated: { Replicas } } }))
-  assert.deepEqual([swarm.running.volume, swarm.alarms, swarm.tasks.length], [volume, [], 1])
-  await swarm.updateContainer({ Image: 'app:2' })
-  await swarm.restartOften()
-  assert.deepEqual([swarm.volumes.includes(volume), swarm.alarms.length], [true, 1])
-})
+for (const path of [databasePath, '/data'])
+  scene(`a volume at ${path} outlasts a scaling to 0, and updates`, path, async (swarm) => {
+    const { volume } = swarm.running
+    for (const Replicas of [0, 1]) await swarm.update(() => ({ Mode: { Replicated: { Replicas } } }))
+    assert.deepEqual([swarm.running.volume, swarm.alarms, swarm.tasks.length], [volume, [], 1])
+    await swarm.updateContainer({ Image: 'app:2' })
+    await swarm.update(({ TaskTemplate }) => ({ TaskTemplate: { ...TaskTemplate, ForceUpdate: 1 } }))
+    await swarm.restartOften()
+    assert.deepEqual([swarm.running.volume, swarm.volumes, swarm.alarms], [volume, [volume], []])
+  })
 
 scene('a crash loop that wanders between nodes keeps only the first volume', '/data', async (swarm) => {
   const { volume } = swarm.running

@@ -9,6 +9,7 @@ import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
+import { findAnonymousDatabase } from '../../data/anonymous-databases.js'
 import { listAnonymousTargets, findLastOwner } from '../../data/anonymous.js'
 import { hasDoneItsWork } from '../../orchestrator/completion.js'
 import { planRetry } from '../../orchestrator/index.js'
@@ -116,6 +117,8 @@ function checkAnonymousVolumesReachable(view: View, service: Service): void {
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // A service with data in named volumes or bind mounts is scheduled wherever that data is, so it needs no check.
   if (listDataTargets(spec).length > 0) return
+  // A database waits for its node.
+  if (owner !== undefined && findAnonymousDatabase(view, owner) !== undefined) return
   const paths = listAnonymousTargets(spec, tasks)
   const node = view.nodes.get(owner?.nodeId)
   if (paths.length === 0 || node === undefined) return

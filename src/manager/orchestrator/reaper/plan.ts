@@ -4,10 +4,16 @@ import { confinedLabel } from '../../../model/access/access.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { limits } from '../../../model/limits.js'
 import type { Service, Task } from '../../../model/objects.js'
-import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/tasks/task-predicates.js'
+import {
+  isAssigned,
+  isDead,
+  isLive,
+  isMarkedForRemoval,
+  isRunning,
+} from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { isSameContainer, findLastOwner } from '../../data/anonymous.js'
+import { findLastOwner } from '../../data/anonymous.js'
 import { findFirstFailure } from '../restart-policy.js'
 import { getRestartRules, statusTimeMs } from '../spec.js'
 import { findCurrentTask } from '../../policy/current-task.js'
@@ -74,8 +80,7 @@ export function planHistory(
   // has taken the volumes over.
   const owner = findLastOwner(tasks)
   const isAwaited = (task: Task) =>
-    task === owner &&
-    tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
+    task === owner && tasks.some((next) => next !== task && isLive(next) && !isRunning(next))
   const deletable = counted.filter(
     (task) => task !== current && !isAwaited(task) && isOver(task) && !isLive(task),
   )

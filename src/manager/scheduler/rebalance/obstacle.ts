@@ -1,4 +1,5 @@
 import { mayComplete } from '../../../model/stacks/compose-service.js'
+import { findDatabaseMount } from '../../../model/volumes/database-mounts.js'
 import { listSpecMounts, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import { hasFixedAddress } from '../../../model/networks/fixed-addresses.js'
@@ -45,6 +46,8 @@ export function findRebalanceObstacle(
   if (strategy === 'random') return never('is placed at random on purpose')
   const volume = describeLocalData(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
+  if (tasks.some((task) => isLive(task) && findDatabaseMount(task)))
+    return never('has a database, so a move would interrupt it')
   if (hasFixedAddress(service.spec.Labels)) return never('has a fixed address, so a move would interrupt it')
   if (isSidecar(service.spec.Labels) || listSidecars(facts.view, service).length > 0)
     return never('shares its network with another service')

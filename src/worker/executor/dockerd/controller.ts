@@ -13,7 +13,12 @@ import { oneOffLabel } from '../../../model/services/one-off.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { anonymousVolumesAmong } from '../../../model/volumes/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
-import { taskName, type ContainerStatus, type PortFault } from '../../../model/objects.js'
+import {
+  taskName,
+  type AnonymousVolume,
+  type ContainerStatus,
+  type PortFault,
+} from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import {
   receivesTraffic,
@@ -27,6 +32,7 @@ import {
   getEngineImage,
   listPortsOfBindings,
   taskIdLabel,
+  withAcceptedVolumes,
 } from '../container-config.js'
 import {
   TaskError,
@@ -65,6 +71,7 @@ import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
 import { HookRunner } from './hooks.js'
 import type { ImageCache } from './image-cache.js'
+import { acceptOfferedVolumes, removeImageProbe } from './image-files.js'
 import type { Images } from './images.js'
 import { ranBeforeBoot, wasInterrupted, type HostLife } from './interruptions.js'
 import { hasServerSocket, untilListening } from './listening.js'
@@ -181,7 +188,8 @@ export class DockerController implements Controller {
       }
       this.#image = undefined
 
-      const body = await this.#prepareCreateBody(task, files, Image, signal)
+      const accepted = await acceptOfferedVolumes(this.#host.api, task, Image, signal)
+      const body = await this.#prepareCreateBody(withAcceptedVolumes(task, accepted), files, Image, signal)
       try {
         const limited = await this.#host.logLimits.apply(body, signal, task.origin?.logLimitBytes)
         const isPodman = this.#host.api.engine.kind === 'podman'
@@ -756,7 +764,8 @@ export class DockerController implements Controller {
     await this.#engineStep(signal, async () => {
       // The anonymous volumes that the task took over from an earlier one are mounted by name, so they need their own
       // removal. Keep them if the container is already gone, because a later task may still need them.
-      const inherited = id === undefined || keepsVolumes ? [] : (this.#task.assignment?.inherited ?? [])
+      const inherited = id === undefined || keepsVolumes ? [] : await this.#listInheritedVolumes(signal)
+      await removeImageProbe(this.#host.api, this.#task)
       if (id !== undefined) await removeSidecarContainers(this.#host.api, this.#task.id, signal)
       while (id !== undefined) {
         try {
@@ -774,6 +783,13 @@ export class DockerController implements Controller {
       await this.removeFiles()
     })
     await this.#host.networks.release(this.#task, signal)
+  }
+
+  async #listInheritedVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
+    const { inherited = [], offered = [] } = this.#task.assignment ?? {}
+    if (offered.length === 0) return inherited
+    const mounts = (await this.#inspect(signal))?.Mounts ?? []
+    return [...inherited, ...offered.filter(({ name }) => mounts.some(({ Name }) => Name === name))]
   }
 
   async containerStatus(): Promise<ContainerStatus | undefined> {

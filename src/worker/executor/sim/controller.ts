@@ -17,6 +17,7 @@ import {
   requireContainerSpec,
   getEngineImage,
   taskIdLabel,
+  withAcceptedVolumes,
 } from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
@@ -54,7 +55,7 @@ export class SimController implements Controller {
   async prepare(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     if (this.#find() !== undefined) return
-    const task = this.#task
+    const task = acceptAllVolumes(this.#task)
     const spec = requireContainerSpec(task)
     const image = getEngineImage(task)
     // Called only for its errors: a missing secret or a bad template must fail the task, as with a real engine.
@@ -149,7 +150,7 @@ export class SimController implements Controller {
     if (container === undefined) return Promise.resolve(undefined)
     const { id: containerId, pid, exitCode, state, spec } = container
     const startedAtMs = state === 'running' ? container.startedAtMs : undefined
-    const mounts = (requireContainerSpec(this.#task).Mounts ?? [])
+    const mounts = (requireContainerSpec(acceptAllVolumes(this.#task)).Mounts ?? [])
       .filter(({ Type }) => Type === 'volume')
       .map((mount, at) => ({ Name: spec.volumes[at] ?? '', Destination: getMountTarget(mount) }))
     const volumes = state === 'created' ? [] : anonymousVolumesAmong(mounts)
@@ -208,3 +209,6 @@ export class SimController implements Controller {
     signal.throwIfAborted()
   }
 }
+
+/** A simulated image has no files. */
+const acceptAllVolumes = (task: AssignedTask) => withAcceptedVolumes(task, task.assignment?.offered ?? [])
