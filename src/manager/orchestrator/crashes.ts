@@ -1,7 +1,10 @@
-// Groups the crashes of a service into series. Only the first crash of each is kept, because it usually shows the cause.
+// Groups the crashes of a service into series, and finds a slot that is in one. Only the first crash of each is kept, because it usually shows the cause.
 import type { Crash, Meta, Task } from '../../model/objects.js'
+import { hasCompleted, isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText } from '../../wire/bounds.js'
+import { isSameExceptPlacement } from '../policy/same-spec.js'
+import { lifetimeMs, maxFailures, stableMs } from './restart-policy.js'
 import { getRestartRules, statusTimeMs } from './spec.js'
 
 /** A series ends after this long without a crash. */
@@ -18,6 +21,41 @@ export function hasCrashed({ status, spec, jobIteration }: Task): boolean {
   if (status.state === TaskState.Complete)
     return jobIteration === undefined && getRestartRules(spec.RestartPolicy).condition === 'any'
   return status.state === TaskState.Failed && status.failure !== 'lost'
+}
+
+/** A program that exits with 0 this soon has done no batch of work. */
+const instantExitMs = 1000
+/** A longer restart delay shows that a program is meant to run now and then. It is Docker's default. */
+const usualDelayMs = 5000
+
+/**
+ * Returns the latest crash of a slot whose crashes repeat without forming a crash loop: each comes after the task has
+ * become stable, or each is an instant exit with 0. The series ends when a task outlasts that crash by far.
+ * @param tasks all tasks of the slot.
+ * @param nowMs cluster time.
+ */
+export function findRepeatedCrash(tasks: readonly Task[], current: Task, nowMs: number): Task | undefined {
+  if ((current.restart?.attempts ?? 0) < maxFailures) return undefined
+  const recent = tasks
+    .filter((task) => task !== current && !isDesired(task))
+    .sort((a, b) => statusTimeMs(b) - statusTimeMs(a))
+    .slice(0, maxFailures)
+  const isOfSeries = (task: Task) =>
+    hasCrashed(task) && lifetimeMs(task) < seriesGapMs && isSameExceptPlacement(task.spec, current.spec)
+  const [latest] = recent
+  if (latest === undefined || !recent.every(isOfSeries)) return undefined
+
+  const lateCrashes = recent.filter((task) => !hasCompleted(task) && lifetimeMs(task) >= stableMs)
+  if (!recent.every(exitsAtOnce) && 2 * lateCrashes.length <= recent.length) return undefined
+  const longestMs = Math.max(usualDelayMs, ...recent.map(lifetimeMs))
+  return isRunning(current) && nowMs - statusTimeMs(current) > 2 * longestMs ? undefined : latest
+}
+
+function exitsAtOnce(task: Task): boolean {
+  const { container, timestampMs } = task.status
+  const ranMs = container?.startedAtMs === undefined ? lifetimeMs(task) : timestampMs - container.startedAtMs
+  const { delayMs } = getRestartRules(task.spec.RestartPolicy)
+  return hasCompleted(task) && ranMs < instantExitMs && delayMs <= usualDelayMs
 }
 
 /**

@@ -63,7 +63,7 @@ export function withExcusedAttempts(task: Task, lacksDependency: () => boolean):
 }
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
-const stableMs = 60_000
+export const stableMs = 60_000
 
 /**
  * Whether the task looks like a worker that exits after each batch of work, and relies on its restart policy: it exited

@@ -21,6 +21,7 @@ import { describeTaskEnd } from '../../../model/tasks/task-end.js'
 import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
+import { findRepeatedCrash } from '../crashes.js'
 import type { NodeOf } from '../node.js'
 import { followsCompletedRun, isUnstable, lifetimeMs, mayHaveCompletedRun } from '../restart-policy.js'
 import { listFillingTasks, type SlotContext } from '../slot.js'
@@ -88,6 +89,13 @@ export function computeSlotState(tasks: readonly Task[], facts: SlotFacts): Slot
   if (!isDesired(task) && !endedByItself(task)) {
     const reason = `${getSlotName(task)} had to leave its node, and its restart policy does not start it again`
     return { state: 'exited', reason, ended: task, isOutdated }
+  }
+
+  const repeated =
+    isDesired(task) && !task.status.err ? findRepeatedCrash(tasks, task, facts.nowMs) : undefined
+  if (repeated !== undefined) {
+    const reason = `${describeEndedTask(repeated, facts)}, again and again${hasCompleted(repeated) ? `: ${jobHint}` : ''}`
+    return { state: running === undefined ? 'failing' : 'recovering', reason, ended: repeated, isOutdated }
   }
 
   const failed = findLastFailure(tasks, task)
