@@ -9,6 +9,7 @@ import {
   type StackState,
   findDeployment,
   getDeploymentId,
+  getDeploymentKind,
 } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import type { Dependency } from '../model/stacks/dependencies.js'
@@ -149,6 +150,8 @@ async function sendHistory(
     const changes = compareServices(history[at - 1]?.services ?? [], state.services)
     const deployment = {
       ...toVerdict(state),
+      kind: getDeploymentKind(state),
+      restores: state.restores,
       current: at === history.length - 1,
       setAt: formatTime(state.setAtMs),
       author: state.author,

@@ -1,3 +1,4 @@
+import { describeRollback } from '../../../src/model/stacks/describe-rollback.js'
 import { describeCause } from '../../../src/model/tasks/task-end.js'
 import { rollBackStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack } from '../api/derived.js'
@@ -25,12 +26,8 @@ const results = {
   untracked: ['off', 'changed'],
 } as const
 
-function describeDeployment(
-  { number, message, returnsTo }: Deployment,
-  history: readonly Deployment[],
-): string {
-  const earlier = history.find(({ deploymentId }) => deploymentId === returnsTo)
-  return message || (earlier === undefined ? `Deployment ${number}` : `Rollback to #${earlier.number}`)
+function describeDeployment(deployment: Deployment): string {
+  return deployment.message || (describeRollback(deployment) ?? `Deployment ${deployment.number}`)
 }
 
 function useHistory(stack: string) {
@@ -46,14 +43,13 @@ function useHistory(stack: string) {
 
 export function LatestDeployment({ stack }: StackProps) {
   const { data, error } = useHistory(stack)
-  const history = data?.deployments ?? []
-  const [latest] = history
+  const [latest] = data?.deployments ?? []
   if (latest === undefined) return <span class="message error">{error}</span>
   const [mark, result] = results[latest.status]
   return (
     <>
       <MarkIcon mark={mark} title={result} />
-      <span class="message">{describeDeployment(latest, history)}</span>
+      <span class="message">{describeDeployment(latest)}</span>
       <Ago time={latest.setAt} />
     </>
   )
@@ -70,7 +66,7 @@ export function Deployments({ stack }: StackProps) {
               {shown.map((deployment) => (
                 <li key={deployment.number}>
                   <details>
-                    <Summary of={deployment} history={deployments} />
+                    <Summary of={deployment} />
                     <Details stack={stack} of={deployment} history={deployments} />
                   </details>
                 </li>
@@ -89,7 +85,7 @@ interface EntryProps {
   readonly history: readonly Deployment[]
 }
 
-function Summary({ of, history }: EntryProps) {
+function Summary({ of }: Pick<EntryProps, 'of'>) {
   const { number, setAt, startedAt, endedAt, author } = of
   const [mark, result] = results[of.status]
   return (
@@ -97,7 +93,7 @@ function Summary({ of, history }: EntryProps) {
       <span class="quiet">#{number}</span>
       <State mark={mark}>{result}</State>
       <span class="message" title={of.message}>
-        {describeDeployment(of, history)}
+        {describeDeployment(of)}
       </span>
       <span class="about">
         <span class="message">{author}</span>

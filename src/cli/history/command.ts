@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { tolerating } from '../../client/daemon-client.js'
+import { describeRollback } from '../../model/stacks/describe-rollback.js'
 import type { Run } from '../../routes/schema/runs.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
@@ -53,11 +54,14 @@ function formatRuns(runs: readonly Run[]): string {
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {
   const rows: string[][] = []
-  for (const { number, current, status, setAt, author, message, changes } of deployments) {
+  for (const deployment of deployments) {
+    const { number, current, status, setAt, author, message, changes } = deployment
     let title = current ? `${number} (now)` : String(number)
     if (status !== 'converged' && status !== 'untracked') title += ` ${status}`
 
     const details = message === undefined ? [] : [['message:', message]]
+    const rollback = describeRollback(deployment)
+    if (rollback !== undefined) details.unshift(['kind:', rollback])
     // The object's kind is left out, because the history has only services.
     for (const [sign = '', , name = '', what = ''] of changeRows(changes))
       details.push([`${sign} ${name}`, what])

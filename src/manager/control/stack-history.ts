@@ -5,9 +5,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
-import type { Attempt, Pruned } from '../../model/stacks/deployment.js'
+import type { Attempt, DeploymentKind, Pruned } from '../../model/stacks/deployment.js'
 import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
+import { isRollback } from '../../model/services/update-state.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, computeServiceState, explainAutoRollback } from '../orchestrator/status/service-state.js'
@@ -52,6 +53,13 @@ export function stackHistory(view: View, stack: string): readonly StackState[] {
   const deployments = listDeployments(view, stack)
   const changed = findUnrecordedState(view, stack)
   return changed === undefined ? [...deployments] : [...deployments, changed]
+}
+
+/** Returns how an entry came about. An older entry has stored only whether its run was a rollback. */
+export function getDeploymentKind({ kind, attempt }: StackState): DeploymentKind {
+  if (kind !== undefined) return kind
+  if (attempt === undefined) return 'update'
+  return attempt.isRollback ? 'rollback' : 'deployment'
 }
 
 /** Returns the ID by which the API names an entry of the history: that of its last run, if it has one. */
@@ -142,6 +150,27 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
 }
 
 /**
+ * Adds a history entry for the services that were updated one by one, before a user rolls one of them back. The update
+ * and its rollback would otherwise leave no trace. An open deployment stays the last entry.
+ */
+export function recordUpdates(tx: Tx, stack: string | undefined): void {
+  const kept = listDeployments(tx, stack)
+  if (stack === undefined || kept.length === 0 || findOpenDeployment(tx, stack) !== undefined) return
+  const changed = findUnrecordedState(tx, stack)
+  if (changed === undefined) return
+  storeEntry(tx, changed)
+  dropOldEntries(tx, stack, listGoodDeployments(tx, stack).at(-1)?.number)
+}
+
+/** Deletes the oldest entries beyond the limit, but never the last good one. */
+function dropOldEntries(tx: Tx, stack: string, goodNumber: number | undefined): void {
+  const kept = listDeployments(tx, stack)
+  const surplus = Math.max(0, kept.length - deploymentLimit)
+  const deletable = kept.filter(({ number }) => number !== goodNumber)
+  for (const { id } of deletable.slice(0, surplus)) tx.remove('deployments', id)
+}
+
+/**
  * Whether all services of a running deployment already serve, so that only its monitor period remains. `skep up` does
  * not wait for that period, so the next deployment may start before it ends.
  */
@@ -164,7 +193,8 @@ interface Deployed {
   readonly author: string | undefined
   readonly message: string | undefined
   readonly lastGood: number | undefined
-  readonly isRollback: boolean
+  /** For a rollback: the number of the deployment that it restores. */
+  readonly restores: number | undefined
   /** The changes of the stack's services. */
   readonly listed: readonly StackChange[]
   /** The changes of the objects that the stack no longer lists. */
@@ -181,12 +211,14 @@ interface Deployed {
 export function beginDeployment(
   tx: Tx,
   stack: string,
-  { nonce, model, sources, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
+  { nonce, model, sources, author, message, lastGood, restores, listed, dropped, resumed }: Deployed,
 ): void {
   const allResumed = [...new Set([...resumed, ...listResumedServices(tx, stack, lastGood)])]
   const pruned = listDeferredRemovals(tx, dropped)
   const changed = findChangedState(tx, stack, tx.nowMs, pruned)
-  if (changed !== undefined) storeEntry(tx, { ...changed, ...(author && { author }) })
+  const kind = restores === undefined ? 'deployment' : 'rollback'
+  if (changed !== undefined)
+    storeEntry(tx, { ...changed, kind, ...fieldGroup({ restores }), ...(author && { author }) })
   const kept = listDeployments(tx, stack)
   const entry = kept.at(-1)
   if (entry === undefined) return
@@ -221,7 +253,7 @@ export function beginDeployment(
       isChanged: after !== undefined || unproven.includes(name),
     })),
     pruned,
-    ...(isRollback && { isRollback }),
+    ...(kind === 'rollback' && { isRollback: true }),
     ...(tx.byDeployer && { byDeployer: true }),
     ...(displaced.length > 0 && { displaced }),
     ...(allResumed.length > 0 && { resumed: allResumed }),
@@ -235,11 +267,7 @@ export function beginDeployment(
     ...(sources.length > 0 && { sources: mergeSources(entry, sources) }),
     ...(message && entry.message === undefined && { message }),
   })
-
-  // Delete the oldest entries, but never the last good one.
-  const surplus = Math.max(0, kept.length - deploymentLimit)
-  const deletable = kept.filter((other) => other !== good)
-  for (const { id } of deletable.slice(0, surplus)) tx.remove('deployments', id)
+  dropOldEntries(tx, stack, goodNumber)
 }
 
 /** Lists the services and networks that a deployment removes only once it has worked. */
@@ -327,7 +355,19 @@ function findUnrecordedState(view: View, stack: string): StackState | undefined 
     getLatestChangeMs(view, stack),
     findOpenDeployment(view, stack)?.attempt.pruned,
   )
-  return state?.number === 1 && state.services.length === 0 ? undefined : state
+  if (state === undefined || (state.number === 1 && state.services.length === 0)) return undefined
+  return { ...state, kind: classifyChanges(view, stack) }
+}
+
+/** Says how services have changed since the last entry. It is a rollback only if each of them has gone back. */
+function classifyChanges(view: View, stack: string): DeploymentKind {
+  const last = listDeployments(view, stack).at(-1)
+  const changed = listStackServices(view, stack).filter(
+    (service) => last === undefined || !hasNamedRelease(view, last, service),
+  )
+  if (changed.length === 0 || !changed.every(isRollback)) return 'update'
+  const isAutomatic = changed.every((service) => explainAutoRollback(view, service) !== undefined)
+  return isAutomatic ? 'automatic-rollback' : 'rollback'
 }
 
 function findChangedState(

@@ -1,5 +1,5 @@
 import type { Dependency } from '../stacks/dependencies.js'
-import type { Attempt } from '../stacks/deployment.js'
+import type { Attempt, DeploymentKind } from '../stacks/deployment.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../spec/index.js'
 import type { Meta } from './meta.js'
 import type { ComposeService } from './service.js'
@@ -9,6 +9,10 @@ export interface Deployment extends Meta {
   readonly stack: string
   /** Numbers the stack's deployments, starting at 1. */
   readonly number: number
+  /** Absent in entries from before cluster version 3. See `getDeploymentKind`. */
+  readonly kind?: DeploymentKind
+  /** For a rollback of the whole stack: the number of the deployment that it has restored. */
+  readonly restores?: number
   /** When this version of the stack took effect. */
   readonly setAtMs: number
   /** The user who deployed the stack. Absent if this entry records changes made directly to individual services. */

@@ -7,6 +7,10 @@
  */
 export const deploymentStatuses = ['running', 'converged', 'failed', 'superseded', 'untracked'] as const
 
+/** How an entry of a stack's history came about. An `update` is a change of single services, as by Docker's CLI. */
+export const deploymentKinds = ['deployment', 'update', 'rollback', 'automatic-rollback'] as const
+export type DeploymentKind = (typeof deploymentKinds)[number]
+
 /** How services are doing now. Unlike a deployment's status, this reflects certificates and open problems. */
 export const outcomes = ['running', 'converged', 'troubled', 'failed'] as const
 

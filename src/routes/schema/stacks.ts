@@ -13,6 +13,7 @@ import { nodeRef } from './objects.js'
 import { objectResponse, oneOf, openEnum, optional, requestStruct, responseStruct, time } from './response.js'
 import { basisArgument, deploymentId, planBasis, verdictFields, waitArguments } from './deployments.js'
 import { effects, leaveData, SpecChangeSchema } from './history.js'
+import { deploymentKinds } from '../../model/stacks/deployment.js'
 import { operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
 import { DeploymentSchema, message } from './progress.js'
@@ -199,6 +200,12 @@ const prune = flag('Removes services and networks that the stack no longer has, 
 
 const historyEntryFields = {
   ...verdictFields,
+  kind: optional(
+    openEnum(deploymentKinds, 'How the stack got these specs. An `update` is a change of single services.'),
+  ),
+  restores: optional(
+    int64('For a rollback of the whole stack: `number` of the deployment that it restored.'),
+  ),
   current: flag('The stack has these specs now.'),
   setAt: time('When the stack got these specs. If they were deployed again, `startedAt` is later.'),
   author: optional(example('alice@laptop', text('Who deployed them first.'))),

@@ -35,6 +35,8 @@ import { checkDataIsKept } from '../../data/check-change.js'
 import type { Control, Preview, WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
 import { forcesUnscheduledJob, scheduleJob } from './cron.js'
+import { recordUpdates } from '../stack-history.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { normaliseServiceSpec } from './normalise.js'
 import { keepComplete, rollBackTo, updateTo } from './release.js'
 import { resolveNetworks } from './resolve-networks.js'
@@ -192,6 +194,7 @@ export function rollbackService(
  * Docker's CLI would otherwise wait forever for the tasks.
  */
 function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
+  if (cause === 'rollback') recordUpdates(tx, getStackName(service))
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const spec = patch.spec ?? service.spec
   const isForced = cause === 'update' && forcesUnscheduledJob(service, spec)

@@ -123,7 +123,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     author: args.author,
     message: args.message,
     lastGood,
-    isRollback,
+    restores: args.rollbackTo,
     listed: listed.filter((change) => !staysStopped.includes(change.name)),
     dropped,
     resumed: [...resumed, ...removed],

@@ -55,6 +55,7 @@ const storedDeployment = { ...shopRelease, ...verdict, pruned: [] }
 const shopDeployment = { ...storedDeployment, services: converged.services }
 const historyEntry = {
   ...verdict,
+  kind: 'deployment',
   current: true,
   setAt: at('09:30:12.01'),
   author: 'alice@laptop',

@@ -5,7 +5,9 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Behaviour } from '../../../sim/orchestrator/harness.js'
 import { openStack, service } from './stack.js'
 
-const always = (Delay?: number) => ({ TaskTemplate: { RestartPolicy: { Condition: 'any', Delay } } })
+const always = (Delay?: number) => ({
+  TaskTemplate: { RestartPolicy: { Condition: 'any', ...(Delay && { Delay }) } },
+})
 const exitsAfter = (endsAfterMs: number) => ({ endsAfterMs, endState: TaskState.Complete })
 
 /** Deploys a worker, and returns the distinct problems that it has in its sixth to tenth minute. */
