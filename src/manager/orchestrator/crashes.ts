@@ -25,8 +25,8 @@ export function hasCrashed({ status, spec, jobIteration }: Task): boolean {
 
 /** A program that exits with 0 this soon has done no batch of work. */
 const instantExitMs = 1000
-/** A longer restart delay shows that a program is meant to run now and then. It is Docker's default. */
-const usualDelayMs = 5000
+/** A task that has run this long has ended a series of instant exits. */
+const minRecoveryMs = 10_000
 
 /**
  * Returns the latest crash of a slot whose crashes repeat without forming a crash loop: each comes after the task has
@@ -47,15 +47,15 @@ export function findRepeatedCrash(tasks: readonly Task[], current: Task, nowMs: 
 
   const lateCrashes = recent.filter((task) => !hasCompleted(task) && lifetimeMs(task) >= stableMs)
   if (!recent.every(exitsAtOnce) && 2 * lateCrashes.length <= recent.length) return undefined
-  const longestMs = Math.max(usualDelayMs, ...recent.map(lifetimeMs))
-  return isRunning(current) && nowMs - statusTimeMs(current) > 2 * longestMs ? undefined : latest
+  const recoveryMs = Math.max(minRecoveryMs, 2 * Math.max(...recent.map(lifetimeMs)))
+  return isRunning(current) && nowMs - statusTimeMs(current) > recoveryMs ? undefined : latest
 }
 
 function exitsAtOnce(task: Task): boolean {
   const { container, timestampMs } = task.status
   const ranMs = container?.startedAtMs === undefined ? lifetimeMs(task) : timestampMs - container.startedAtMs
-  const { delayMs } = getRestartRules(task.spec.RestartPolicy)
-  return hasCompleted(task) && ranMs < instantExitMs && delayMs <= usualDelayMs
+  // A user who has chosen a restart delay means the program to run now and then.
+  return hasCompleted(task) && ranMs < instantExitMs && task.spec.RestartPolicy?.Delay === undefined
 }
 
 /**

@@ -112,28 +112,31 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await deployWith('deploy: { mode: replicated-job }')).code, 0)
   })
 
-  await t.test('a worker that exits with 0 under restart: always is healthy, also in an update', async () => {
-    const other = join(directory, 'other.yaml')
-    for (const tag of [1, 2]) {
-      const work = {
-        image: `busybox:${tag}`,
-        command: 'true',
-        restart: 'always',
-        deploy: { update_config: { monitor: '1s' } },
+  await t.test(
+    'a worker that exits with 0 under restart: always fails no deployment and no update',
+    async () => {
+      const other = join(directory, 'other.yaml')
+      for (const tag of [1, 2]) {
+        const work = {
+          image: `busybox:${tag}`,
+          command: 'true',
+          restart: 'always',
+          deploy: { update_config: { monitor: '1s' } },
+        }
+        writeFileSync(other, JSON.stringify({ services: { work } }))
+        const { code, stdout, stderr } = await skep({ skepd }, [
+          'deploy',
+          'rounds',
+          '-c',
+          other,
+          '--timeout',
+          '1m',
+        ])
+        assert.equal(code, 0, stdout + stderr)
       }
-      writeFileSync(other, JSON.stringify({ services: { work } }))
-      const { code, stdout, stderr } = await skep({ skepd }, [
-        'deploy',
-        'rounds',
-        '-c',
-        other,
-        '--timeout',
-        '1m',
-      ])
-      assert.equal(code, 0, stdout + stderr)
-    }
-    await skepd.request('DELETE', '/services/rounds_work')
-  })
+      await skepd.request('DELETE', '/services/rounds_work')
+    },
+  )
 
   await t.test(
     'the swarm fails a detached deployment, prunes nothing, and advises a rollback that works',

@@ -82,6 +82,8 @@ function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): Re
   // The slot's task has ended. The slot gets another task only if a deployment has asked for a retry.
   if (task === undefined) return slot.state === 'waiting' ? 'pending' : 'failed'
   if (task.requested?.retry || mustBeReplaced(task, facts)) return 'pending'
+  // A worker that keeps exiting with 0 at once is a problem of the status. It fails no deployment, as under Compose.
+  if (slot.state === 'failing' && followsCompletedRun(tasks, task)) return 'watched'
 
   const isProven = hasProvenItself(task, tasks, facts)
   if (!isProven && countFailures(task) >= maxFailures) return 'failed'

@@ -48,6 +48,12 @@ for (const [what, behaviour, more] of [
     assert.deepEqual((await watch(t, behaviour, more)).seen, [''])
   })
 
+test('a worker that keeps exiting at once does not hold up a deployment', async (t) => {
+  const shop = await openStack(t, { 'worker:1': exitsAfter(50), 'web:1': { startMs: 30_000 } })
+  assert.equal(await shop.deploy([service('worker:1', always()), service('web:1')]), 'done')
+  assert.equal(shop.problems().length, 1)
+})
+
 test('two crashes are no series', async (t) => {
   const { h, deploy, named, problems } = await openStack(t)
   await deploy([service('web:1')])
