@@ -22,6 +22,7 @@ import { planStopAgain, stopAgain } from './stop-again.js'
 import { halt } from './halt.js'
 import { ReleaseChecks, undoRegressions } from './release-checks.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
+import { listWatchedServices, markStable, runsStably } from './stable.js'
 
 /**
  * How often the loop judges a deployment while nothing changes. A failed one may stay for days, so it is polled slowly.
@@ -89,6 +90,11 @@ export function createDeploymentLoop(
       if (attempt.isHalted && attempt.displaced !== undefined)
         return settleDisplaced(env, parts, deployment, write)
       if (planStopAgain(view, stack).length > 0) return write((tx) => stopAgain(tx, stack))
+
+      const watched = listWatchedServices(view, deployment)
+      const stable = watched.filter((service) => runsStably(view, service, clock.nowMs()))
+      if (stable.length > 0) return write((tx) => markStable(tx, deployment, stable))
+      if (watched.length > 0) queue.addAfter(id, getCheckIntervalMs(deployment))
 
       const verdict = judge(view, deployment, clock.nowMs())
       if (verdict.state === 'done') return checkHealthy(deployment, tracked.checks, write, signal)

@@ -9,9 +9,9 @@ import { failUpdate } from '../orchestrator/update/failure.js'
 import { findOwnerService } from '../policy/sidecars.js'
 import {
   listDeployedServices,
-  hasChanged,
   type Attempted,
   findLastGoodDeployment,
+  answersFor,
 } from '../policy/deployments.js'
 
 /**
@@ -27,9 +27,8 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
   if (isOptional) return false
-  // The deployment did not change the culprit, so the culprit was broken already. It must not block every later
-  // deployment of its stack.
-  if (!hasChanged(deployment, culprit)) return false
+  // The culprit was broken already, or has broken by itself. It must not block every later deployment of its stack.
+  if (!answersFor(deployment, culprit)) return false
 
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of listDeployedServices(tx, deployment)) {

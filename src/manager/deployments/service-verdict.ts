@@ -14,11 +14,11 @@ import {
   findNewestTask,
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
-import { isPaused, isRollback, isUpdating } from '../../model/services/update-state.js'
+import { isPaused } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
-import { hasProvenRelease } from '../orchestrator/dirty.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { blocksSuccessor } from '../orchestrator/slot.js'
+import { followsCompletedRun } from '../orchestrator/restart-policy.js'
 import {
   hasYetToEnd,
   computeServiceState,
@@ -28,7 +28,7 @@ import {
 } from '../orchestrator/status/service-state.js'
 import { findTaskCause } from '../orchestrator/status/cause.js'
 import { collectSlotFacts } from '../orchestrator/status/slot-state.js'
-import { findStage, hasReached, hasSlotFailed } from '../orchestrator/status/stage.js'
+import { findStage, hasReached, hasSlotFailed, isHealthy } from '../orchestrator/status/stage.js'
 import { mustComplete } from '../policy/completion.js'
 import { findOpenDeployment } from '../policy/deployments.js'
 import { findCandidate, findCurrentTask } from '../policy/current-task.js'
@@ -43,13 +43,13 @@ export const running: ReleaseVerdict = { state: 'running' }
 /**
  * Decides whether a service works with its spec, from the verdicts of its tasks and the state of its update.
  * @param nowMs cluster time.
- * @param until the stage that all replicas must reach. A rollback's release has worked before, so it only needs to serve.
+ * @param until the stage that all replicas must reach.
  */
 export function judgeService(
   view: View,
   service: Service,
   nowMs: number,
-  until: Stage = isRollback(service) ? 'serving' : 'watched',
+  until: Stage = 'watched',
 ): ReleaseVerdict {
   if (service.isStopped) return hasYetToEnd(view, service) ? running : done
   // Deploying a cron job does not run it.
@@ -117,7 +117,7 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
 
   const verdict = isBlockedByFailure(view, service)
     ? judgeAnyRelease(view, service, nowMs)
-    : judgeService(view, service, nowMs, chooseReplicaStage(view, service))
+    : judgeService(view, service, nowMs)
   if (verdict.state === 'done' && hasTasksLeftToStop(view, service, nowMs)) return running
   return verdict
 }
@@ -135,16 +135,6 @@ export function judgeMigrations(view: View, started: readonly Service[], nowMs: 
     if (verdict.state === 'failed') return verdict
   }
   return done
-}
-
-/** Returns the stage that `judgeReplicas` waits for. Only a release that has not worked yet needs the monitor period. */
-function chooseReplicaStage(view: View, service: Service): Stage {
-  if (isRollback(service)) return 'serving'
-  // The service is in an update, so wait for the monitor period. That includes a restart that applies an edited file.
-  if (service.good !== undefined || isUpdating(service)) return 'watched'
-  const hasDeploymentFailed = findOpenDeployment(view, getStackName(service))?.attempt.state === 'failed'
-  if (hasDeploymentFailed && !hasProvenRelease(view, service)) return 'watched'
-  return 'serving'
 }
 
 /** Whether the service still has surplus replicas, tasks that await their restart, or tasks that are stopping. */
@@ -174,10 +164,21 @@ function findFailedRestart(tasks: readonly Task[]): Task | undefined {
   return findNewestTask(tasks.filter((task) => isCandidate(task) && hasFailed(task)))
 }
 
-/** Decides whether enough replicas run, whichever release they have. */
+/** Decides whether enough replicas run and have passed the monitor period, whichever release they have. */
 function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVerdict {
   const current = computeServiceState(view, service, nowMs)
-  if (current.running >= current.desired || mustComplete(view, service)) return done
+  if (mustComplete(view, service)) return done
+  if (current.running >= current.desired) {
+    const isOnWatch = (tasks: readonly Task[]) =>
+      tasks.some(
+        (task) =>
+          runsAsDesired(task) &&
+          !isCandidate(task) &&
+          !isHealthy(service, task, nowMs) &&
+          !followsCompletedRun(tasks, task),
+      )
+    return listSlots(view, service).some(isOnWatch) ? running : done
+  }
   const facts = collectSlotFacts(view, service, nowMs)
   // The new release may not start yet, and there is no earlier one.
   const hasNoRelease = service.waitsFor !== undefined && service.good === undefined

@@ -5,10 +5,10 @@ import { foreignService } from '../../model/access/visibility.js'
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import { createdClusterMs, type Service, type Task } from '../../model/objects.js'
 import { stackLabel } from '../../model/stacks/stack.js'
-import { isPaused, isUpdating } from '../../model/services/update-state.js'
+import { isPaused } from '../../model/services/update-state.js'
 import { isActiveTask, isRunning, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import { hasNamedRelease, returnsToProven } from '../orchestrator/dirty.js'
+import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { listDeployedServices, type Attempted } from '../policy/deployments.js'
 import { listSidecars } from '../policy/sidecars.js'
@@ -78,10 +78,7 @@ function judgeDeployedService(
   if (service.isStopped) return supersede(service.spec.Name, 'stopped')
   const wasChangedByUser = !hasNamedRelease(view, deployment, service) && !hasAutoRollback(view, service)
   if (wasChangedByUser) return supersede(service.spec.Name, 'changed')
-
-  // A release that has worked before needs no monitor period.
-  const onlyNeedsToServe = until === 'watched' && !isUpdating(service) && returnsToProven(view, service)
-  return judgeService(view, service, nowMs, onlyNeedsToServe ? 'serving' : until)
+  return judgeService(view, service, nowMs, until)
 }
 
 function supersede(serviceName: string, kind: 'removed' | 'stopped' | 'changed'): ReleaseVerdict {

@@ -5,12 +5,11 @@ import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Deployment, Node, Release, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/placement/platform.js'
 import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
-import { getStackName } from '../../model/stacks/stack.js'
 import { isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { isMidUpdate, isRollback } from '../../model/services/update-state.js'
+import { isMidUpdate } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
-import { findOpenDeployment, normalizeSpec, listGoodDeployments } from '../policy/deployments.js'
+import { normalizeSpec } from '../policy/deployments.js'
 import { isSameValue } from '../policy/equal.js'
 import { isSameExceptPlacement, isSameEndpoint } from '../policy/same-spec.js'
 
@@ -77,25 +76,6 @@ export function isSameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
 export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
   const named = services.find(({ Name }) => Name === spec.Name)
   return named !== undefined && isSameRelease(named, normalizeSpec(view, spec))
-}
-
-/** Whether the service's current spec was part of an earlier successful deployment. */
-export function hasProvenRelease(view: View, service: Service): boolean {
-  return listGoodDeployments(view, getStackName(service)).some((deployment) =>
-    hasNamedRelease(view, deployment, service),
-  )
-}
-
-/**
- * Whether the service is rolling back, during a deployment, to a spec that has worked before. Such a rollback skips the
- * update's monitor period.
- */
-export function returnsToProven(view: View, service: Service): boolean {
-  const attempt = findOpenDeployment(view, getStackName(service))?.attempt
-  if (attempt === undefined) return false
-  const isStackRollingBack = attempt.isRollback === true && attempt.state === 'running'
-  if (!isRollback(service) && !isStackRollingBack) return false
-  return hasProvenRelease(view, service)
 }
 
 /** Whether a task can stay on its node after a change of its service's placement. */

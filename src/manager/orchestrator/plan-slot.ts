@@ -13,7 +13,6 @@ import {
   isDead,
   isLive,
   isMarkedForRemoval,
-  isMonitored,
   isServing,
   lacksAddress,
   mayRun,
@@ -229,10 +228,10 @@ function planCandidate(candidate: Task, current: Task, view: SlotView): Actions 
   return takeOverFromIdle(candidate, current, view)
 }
 
-/** Whether a task from `skep deploy` has the newest release, has begun to start, and has not ended. */
+/** Whether a task has the newest release, has begun to start, and has not ended. */
 function isStarting(task: Task, service: Release): boolean {
   const hasBegun = task.status.state >= TaskState.Starting && !isDead(task)
-  return hasBegun && isMonitored(task) && task.specVersion === service.specVersion
+  return hasBegun && task.specVersion === service.specVersion
 }
 
 /** Decides when a candidate takes over from a current task that runs. */

@@ -13,7 +13,6 @@ import {
   isAssigned,
   isDead,
   isDesired,
-  isMonitored,
   findNewestTask,
   runsOnlyOnce,
 } from '../../model/tasks/task-predicates.js'
@@ -102,7 +101,7 @@ export const maxFailures = 3
 export function isFailure(task: Task): boolean {
   if (task.verdict !== 'healthy') return task.verdict === 'failed'
   const hasCrashed = hasFailed(task) && task.status.failure !== 'lost'
-  return isMonitored(task) && hasCrashed && lifetimeMs(task) < stableMs
+  return task.origin?.fromCompose === true && hasCrashed && lifetimeMs(task) < stableMs
 }
 
 /** Counts the failures in a row in a task's slot, including its own. */
@@ -190,7 +189,7 @@ function hasFailedQuickly(task: Task, ranMs: number | undefined): boolean {
   // A lost container, as after a reboot, is not the application's fault.
   if (!isDead(task) || task.status.failure === 'lost') return false
   // A deployed task that never became healthy was not stable, however long its start took.
-  if (isMonitored(task) && task.verdict !== 'healthy') return true
+  if (task.origin?.fromCompose && task.verdict !== 'healthy') return true
   const lastedMs = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
   return lastedMs < Math.max(stableMs, getRestartRules(task.spec.RestartPolicy).delayMs)
 }

@@ -22,7 +22,7 @@ import { type Change, type Store, type Tx, type TimedView, createTimedView } fro
 import { countAllowedSlots } from './backlog.js'
 import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
-import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
+import { hasUnfinishedUpdate } from './dirty.js'
 import { DirtySet } from './dirty-set.js'
 import { hasSlotOnNode, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated, replicatedView } from './replicated/plan.js'
@@ -33,12 +33,12 @@ import type { SlotId } from './task.js'
 import { mayStopAnother } from './update/budget.js'
 import { listCanaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
-import { countFailedSlot, isOnTrial } from './update/failure.js'
+import { countFailedSlot, isOnTrial, pauseIfLeftBehind } from './update/failure.js'
 import { storeVersionOnData } from './update/good-release.js'
-import { confirmRollback, rollForwardIfFilesChanged } from './update/roll-forward.js'
+import { rollForwardIfFilesChanged } from './update/roll-forward.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { isExcused } from './update/excuses.js'
-import { failsSlot, judgeTask } from './update/verdict.js'
+import { failsSlot, judgeTask, chooseRule } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import { isMigrating } from '../policy/completion.js'
 import type { Work } from '../loop/work.js'
@@ -353,16 +353,17 @@ class ServiceLoop implements Loop {
     let service = before
     for (let task of tx.tasks.by('slot', key)) {
       if (!isLive(task) || !isDue(task, tx.clusterMs)) continue
-      const verdict = task.verdict ?? judgeTask(tx, service, task, this.#marks.ranMs(task))
+      const rule = chooseRule(tx, service)
+      const ranMs = this.#marks.ranMs(task)
+      const verdict = task.verdict ?? judgeTask(rule, { view: tx, service, task, ranMs })
       if (verdict !== task.verdict) {
         task = tx.update('tasks', task.id, { verdict })
-        if (verdict === 'healthy') service = confirmRollback(tx, service)
       } else if (!isDead(task)) {
         // Without a new verdict, only the task's end can fail the slot.
         continue
       }
 
-      if (!failsSlot(tx, service, task) || !isOnTrial(tx, service)) continue
+      if (!failsSlot(rule, { view: tx, service, task, ranMs }) || !isOnTrial(tx, service)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       countFailedSlot(tx, service, task)
@@ -384,25 +385,21 @@ class ServiceLoop implements Loop {
     const view: RolloutView = {
       ...this.#buildView(tx, service),
       hasCanary: listCanaries(tx, service).length > 0,
-      isProven: returnsToProven(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),
     }
     const step = rollout.advance(view, tasksPerTransaction(service))
+    const { updateStatus, hasWorked } = step
+    let next = updateStatus === undefined ? service : tx.update('services', id, { updateStatus })
     const write = new TaskWriter(this.#env, tx)
     for (const { slotId, shutdownTaskIds, create } of step.updates) {
       write.raise(shutdownTaskIds, TaskState.Shutdown)
-      if (create !== undefined) write.create(service, slotId, create)
+      if (create !== undefined) write.create(next, slotId, create)
       else this.#marks.markSlot(id, slotId)
     }
-    const { updateStatus, hasWorked } = step
-    const next = { ...service, ...(updateStatus && { updateStatus }) }
+    if (step.done && updateStatus !== undefined) next = pauseIfLeftBehind(tx, next)
     // Forget the earlier specs only if no outdated task is left. Tasks on paused nodes may not have been updated yet.
-    const isOver = hasWorked && keepsReleases(service) && !hasUnfinishedUpdate(tx, next)
-    const patch = {
-      ...(updateStatus && { updateStatus }),
-      ...(isOver && { good: undefined, slotReleases: undefined }),
-    }
-    if (Object.keys(patch).length > 0) tx.update('services', id, patch)
+    if (hasWorked && keepsReleases(next) && !hasUnfinishedUpdate(tx, next))
+      tx.update('services', id, { good: undefined, slotReleases: undefined })
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)
     const recheckAtMs = Math.min(step.recheckAtMs ?? Infinity, enforceDeadline(tx, id, rollout))

@@ -6,6 +6,7 @@ import type { Cluster, Release, Service, Task, TaskRestart, TaskRollout } from '
 import type { NewObject } from '../../store/action.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { updateRules } from './spec.js'
+import { isUpdating } from '../../model/services/update-state.js'
 
 /** Identifies a replica of a service: by slot number, or by node for a global service. */
 export type SlotId = { readonly slot: number } | { readonly nodeId: string }
@@ -41,9 +42,10 @@ export function newTask(
   const { spec, specVersion, registryAuth } = release
   const template = spec.TaskTemplate ?? {}
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
+  const isWatched = service.compose !== undefined || isUpdating(service) || returnsTo !== undefined
   const origin = fieldGroup({
     fromCompose: service.compose && true,
-    monitorMs: service.compose && updateRules(service).monitorMs,
+    monitorMs: isWatched ? updateRules(service).monitorMs : undefined,
     logLimitBytes: logLimitBytes(cluster?.spec.Labels),
   })
   const rollout = fieldGroup({ role, returnsTo, isRollback, predecessor })

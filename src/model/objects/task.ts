@@ -68,7 +68,10 @@ export const taskGroups = ['rollout', 'assignment', 'data', 'requested'] as cons
 export interface TaskOrigin {
   /** Set if the task's service comes from `skep deploy`, so that the task gets the defaults of `compose-service.ts`. */
   readonly fromCompose?: true
-  /** How long its node must see the task ready before it reports `isHealthy`. Absent if the leader's clock decides. */
+  /**
+   * How long its node must see the task ready before it reports `isHealthy`. That report costs a write, so only the
+   * tasks of deployed services and of updates have this.
+   */
   readonly monitorMs?: number
   /** The swarm's `skep.logs.limit`, if set. 0 means no limit. */
   readonly logLimitBytes?: number

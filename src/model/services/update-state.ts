@@ -26,7 +26,7 @@ export function updateTraits(state: string | undefined): UpdateTraits {
 }
 
 interface Updatable {
-  readonly updateStatus?: { readonly state: UpdateState }
+  readonly updateStatus?: { readonly state: UpdateState; readonly cause?: object }
 }
 
 const getUpdateTraits = ({ updateStatus }: Updatable): UpdateTraits =>
@@ -52,6 +52,10 @@ export const isRollback = (service: Updatable): boolean => getUpdateTraits(servi
 
 /** Whether a rollback is running or paused. */
 export const isRollingBack = (service: Updatable): boolean => isRollback(service) && isMidUpdate(service)
+
+/** Whether the service's spec comes from the rollback of a failed update, and that rollback has not failed itself. */
+export const isAutoRollback = (service: Updatable): boolean =>
+  isRollback(service) && !isPaused(service) && service.updateStatus?.cause !== undefined
 
 export const isRolledBack = (service: Updatable): boolean => isRollback(service) && !isMidUpdate(service)
 

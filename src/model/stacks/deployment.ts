@@ -93,8 +93,14 @@ export interface Attempt {
   readonly cause?: DeploymentCause
   /** Cluster time. */
   readonly startedAtMs: number
-  /** The services that the user has listed. `isChanged` is true if this deployment gives the service a new spec. */
-  readonly services: readonly { readonly name: string; readonly isChanged: boolean }[]
+  /** The services that the user has listed. */
+  readonly services: readonly {
+    readonly name: string
+    /** True if this deployment gives the service a new spec. */
+    readonly isChanged: boolean
+    /** Set once that spec has run stably while the deployment was still open. See `answersFor`. */
+    readonly wasStable?: true
+  }[]
   readonly pruned: readonly Pruned[]
   /** The names of the services that were removed first, because new ones needed their ports, routes or data. */
   readonly displaced?: readonly string[]

@@ -62,17 +62,18 @@ export function mustListen({ rollout }: Pick<Task, 'rollout'>): boolean {
   return rollout?.predecessor?.kind === 'listening'
 }
 
-/**
- * Whether the task's node decides when it counts as healthy. For other tasks, the leader waits a fixed time, as in
- * Docker.
- */
+/** Whether the task's node reports when it has passed its monitor period. See `TaskOrigin.monitorMs`. */
 export function isMonitored({ origin }: Pick<Task, 'origin'>): boolean {
   return origin?.monitorMs !== undefined
 }
 
-/** Whether the task's node has yet to report that it is healthy, or that it has failed. */
-export function isUndecided(task: Pick<Task, 'origin' | 'verdict'>): boolean {
-  return isMonitored(task) && task.verdict === undefined
+/**
+ * Whether an update must wait for the task's node to report that it is healthy, or that it has failed. Docker's
+ * services need not listen, so for their tasks, the report that no port has opened is enough.
+ */
+export function isUndecided(task: Pick<Task, 'origin' | 'verdict' | 'status'>): boolean {
+  if (!isMonitored(task) || task.verdict !== undefined) return false
+  return task.origin?.fromCompose ?? task.status.portWait?.kind !== 'timed-out'
 }
 
 /** Whether the task is ready for requests: it has passed its health check, if any, and listens if it is expected to. */
@@ -82,7 +83,7 @@ export function isServing(
   const { portWait } = task.status
   if (!isRunning(task) || task.status.isStopped) return false
   if (portWait === undefined) return true
-  if (isMonitored(task)) {
+  if (task.origin?.fromCompose) {
     if (mustListen(task) || receivesTraffic(task)) return false
     if (isPortless(task)) return true
   }

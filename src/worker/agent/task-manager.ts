@@ -15,7 +15,6 @@ import {
   receivesTraffic,
   hasKeptVolume,
   isDesired,
-  isMonitored,
   isServing,
   getPortFault,
 } from '../../model/tasks/task-predicates.js'
@@ -534,7 +533,7 @@ export class TaskManager {
    */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
-    const isFirstStart = isMonitored(this.#task) && !this.#status.isHealthy
+    const isFirstStart = this.#task.origin?.fromCompose === true && !this.#status.isHealthy
     if (isInNetwork && this.#controller !== undefined)
       this.#listening.start(this.#controller, getPortFault(this), isFirstStart)
     else this.#reportServing(undefined)
@@ -567,7 +566,7 @@ export class TaskManager {
     const { portWait: known, timestampMs, ...status } = this.#status
     const namesPort = known?.kind === 'starting' ? !known.namesNoPort : known?.namesPort
     let portWait = result
-    if (result?.kind === 'timed-out' && namesPort && isMonitored(this.#task))
+    if (result?.kind === 'timed-out' && namesPort && this.#task.origin?.fromCompose)
       portWait = { ...result, namesPort }
     if (status.state === TaskState.Running && !isDeepStrictEqual(known, portWait))
       this.#record({ ...status, ...(portWait && { portWait }), ...this.#describeMainPort() }, timestampMs)

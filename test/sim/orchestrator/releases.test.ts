@@ -60,8 +60,5 @@ test('the simulation notices if an update no longer counts the slots that it has
   await assert.rejects(playWith(excuse, ['exits']), /slots are down at a time/)
 })
 
-test(
-  'a service without a good release does not roll back to a spec that fits no node',
-  { todo: 'its slots restart with the previous spec, and stay down' },
-  () => runReleases(1_001_144),
-)
+test('a service without a good release does not roll back to a spec that fits no node', () =>
+  runReleases(1_001_144))

@@ -83,6 +83,9 @@ function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<
     const slotReleases = findSlotReleases(tx, service, good, next.specVersion)
     patch = { ...patch, ...next, slotReleases, updateStatus: undefined }
   }
+  // The rollback goes on as an update. If that fails, it must not return to the release that the user has undone.
+  if (resumes && isRollback(service) && service.previousSpec !== undefined)
+    patch = { ...patch, ...keepAsPrevious(patch.good ?? { ...service, spec }) }
   if (resumes) patch = { ...patch, ...resumeUpdate(tx, service) }
   return patch
 }

@@ -10,7 +10,7 @@ import type { Tx } from '../../../store/store.js'
 import { countAllowedSlots } from '../backlog.js'
 import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, getHistoryLimit } from '../reaper/plan.js'
-import { judgeTask } from '../update/verdict.js'
+import { judgeTask, chooseRule } from '../update/verdict.js'
 import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
 import { planJob, type JobSlot } from './plan.js'
@@ -86,7 +86,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
     for (const task of tx.tasks.by('service', id)) {
       // Store the verdict of each newly failed task before the plan below replaces the task.
       if (!hasFailed(task) || !isDesired(task) || task.verdict !== undefined) continue
-      const verdict = judgeTask(tx, service, task)
+      const verdict = judgeTask(chooseRule(tx, service), { view: tx, service, task })
       if (verdict !== undefined) tx.update('tasks', task.id, { verdict })
     }
     const tasks = tx.tasks.by('service', id)

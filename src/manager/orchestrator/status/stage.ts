@@ -9,7 +9,6 @@ import {
   endedByItself,
   receivesTraffic,
   isDesired,
-  isMonitored,
   isRunning,
   isServing,
   mustListen,
@@ -17,7 +16,13 @@ import {
   servesAsDesired,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { awaitsVerdict, isMidUpdate, isRollback, isUpdating } from '../../../model/services/update-state.js'
+import {
+  awaitsVerdict,
+  isMidUpdate,
+  isRollback,
+  isUpdating,
+  isAutoRollback,
+} from '../../../model/services/update-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { countFailures, followsCompletedRun, maxFailures } from '../restart-policy.js'
@@ -109,17 +114,17 @@ function hasProvenItself(task: Task, tasks: readonly Task[], facts: SlotFacts): 
  * @param nowMs cluster time.
  */
 export function isHealthy(service: Service, task: Task, nowMs: number): boolean {
-  if (isMonitored(task)) return task.verdict === 'healthy'
+  if (task.origin?.fromCompose) return task.verdict === 'healthy'
   return nowMs - statusTimeMs(task) >= monitorPeriodMs(service.spec.UpdateConfig)
 }
 
 /**
  * Returns how much longer an update must monitor a task whose health check passed early. Skep runs the first health
  * check sooner than Docker does. A crash before Docker's first check would fail the update in Docker, so it must fail
- * the update in Skep too.
+ * the update in Skep too. An automatic rollback does not wait, because the service may be down.
  */
 export function getExtraMonitorMs(service: Service, task: Task): number {
-  if (isMonitored(task) || !isUpdating(service) || isRollback(service)) return 0
+  if (service.compose !== undefined || !isUpdating(service) || isAutoRollback(service)) return 0
   return task.status.container?.passedEarlyMs ?? 0
 }
 

@@ -6,9 +6,9 @@ import {
   hasHealthCheck,
   isActiveTask,
   isCandidate,
-  isMonitored,
   isServing,
   standsBy,
+  isUndecided,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { slotKey } from '../../../store/index-keys.js'
@@ -63,7 +63,7 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
       if (!isServing(task) || mustComplete(view, other)) return true
       // A database opens its port before it has loaded its data. Without a health check, it counts as starting until
       // it has its verdict.
-      if (dependencies.includes(other) && isMonitored(task) && !hasHealthCheck(task)) return true
+      if (dependencies.includes(other) && isUndecided(task) && !hasHealthCheck(task)) return true
     }
   }
   return false

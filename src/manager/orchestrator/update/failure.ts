@@ -11,7 +11,7 @@ import type { Tx, View } from '../../../store/store.js'
 import { isPaused, isRollback, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { mustComplete } from '../../policy/completion.js'
-import { hasChanged, findOpenDeployment, findLastGoodDeployment } from '../../policy/deployments.js'
+import { findOpenDeployment, findLastGoodDeployment, answersFor } from '../../policy/deployments.js'
 import { keepRevision } from '../../policy/revisions.js'
 import { hasCompletedBefore } from '../completion.js'
 import { hasNamedRelease } from '../dirty.js'
@@ -20,17 +20,22 @@ import { withLaterEdits } from './later-edits.js'
 import { findIsolationObstacle, findSidecarObstacle, withoutClosedPorts } from './rollback-reach.js'
 import { rollForwardAfterFailure } from './roll-forward.js'
 import { findObstacleToSpec, findProtectionObstacle, withCommonAccessRules } from './rollback-spec.js'
+import { findSlotReleases } from './good-release.js'
 import { findTaskCause } from '../status/cause.js'
+import { isLeftBehind } from '../status/stage.js'
+import { listSlots } from '../status/service-state.js'
+import { findNewestTask } from '../../../model/tasks/task-predicates.js'
 
 /**
  * Whether the service's newest release is still on trial, so that a task's failure counts as a failure of the update.
  */
 export function isOnTrial(view: View, service: Service): boolean {
-  if (isUpdating(service) || service.updateStatus?.isUnconfirmed) return true
-  // A deployment can still roll a service back even if the service's own update has completed, was not needed, or was
-  // paused because another service failed.
+  if (isUpdating(service)) return true
+  // The update has completed, so the release is good. From now on, its tasks are only restarted.
+  if (service.updateStatus !== undefined && !isPaused(service)) return false
+  // The service had no task to replace, or the failure of another service has paused its update.
   const deployment = findOpenDeployment(view, getStackName(service))
-  if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
+  if (deployment === undefined || !answersFor(deployment, service.spec.Name)) return false
   if (deployment.attempt.state !== 'running' && !isPaused(service)) return false
   return mayRollBack(view, service)
 }
@@ -61,6 +66,22 @@ export function countFailedSlot(tx: Tx, service: Service, task: Task): void {
   })
 }
 
+/**
+ * Pauses an update that has just completed, if a slot has returned to its earlier release because the engine could not
+ * start its new task. Docker would keep restarting that task. Here, each further try would stop a task that serves.
+ */
+export function pauseIfLeftBehind(tx: Tx, service: Service): Service {
+  const slot = listSlots(tx, service).find((tasks) => isLeftBehind(service, tasks))
+  const task = findNewestTask(slot?.filter(({ specVersion }) => specVersion === service.specVersion) ?? [])
+  if (task === undefined) return service
+  const texts = {
+    reason: `because task ${task.id} could not start, and its replica runs the previous spec`,
+    plainReason: 'because a new task could not start, and its replica runs the previous spec',
+  }
+  const cause = findTaskCause(tx, service, task)
+  return tx.update('services', service.id, pause(service, texts, { state: 'paused', cause }))
+}
+
 interface FailureTexts extends Pick<UpdateStatus, 'rollbackReason' | 'stalledBy'> {
   /** The end of the status message, such as `due to failure of task x`. */
   readonly reason: string
@@ -84,7 +105,7 @@ export function planFailure(
   texts: FailureTexts,
 ): Patch<Service> {
   // The rollback itself has failed.
-  if (isRollingBack(service) || service.updateStatus?.isUnconfirmed) {
+  if (isRollingBack(service)) {
     const noun = updateRules(service).failureAction === 'rollback' ? 'rollback' : 'update'
     // The user needs to know why the release failed in the first place.
     const firstCause = service.updateStatus?.cause ?? cause
@@ -103,7 +124,7 @@ export function planFailure(
   }
   const { reason, rollbackReason } = texts
   const why = { cause, message: `update rolled back ${reason}`, ...fieldGroup({ rollbackReason }) }
-  return rollback(service, withCommonAccessRules(view, service.spec, previous), why)
+  return rollback(view, service, withCommonAccessRules(view, service.spec, previous), why)
 }
 
 interface Pause {
@@ -121,11 +142,7 @@ function pause(
   { state, cause, noun = 'update', ending = '' }: Pause,
 ): Patch<Service> {
   // If the update had already completed, it no longer counts as completed.
-  const {
-    completedAtMs: _completedAtMs,
-    isUnconfirmed: _isUnconfirmed,
-    ...status
-  } = service.updateStatus ?? {}
+  const { completedAtMs: _completedAtMs, ...status } = service.updateStatus ?? {}
   const message = `${noun} paused ${reason}${ending}`
   const plainMessage = plainReason && `${noun} paused ${plainReason}${ending}`
   return { updateStatus: { ...status, ...fieldGroup({ plainMessage, stalledBy }), state, message, cause } }
@@ -161,6 +178,7 @@ function findObstacleToRollback(view: View, service: Service, previous: Service[
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
 function rollback(
+  view: View,
   service: Service,
   spec: WithName<ServiceSpec>,
   why: Pick<UpdateStatus, 'message' | 'rollbackReason' | 'cause'>,
@@ -177,6 +195,9 @@ function rollback(
     specVersion,
     registryAuth: service.previousRegistryAuth,
     ...(stopsAgain && { isStopped: true, outage: undefined }),
+    // No release has worked, so each slot keeps the one that it runs until its candidate is prepared.
+    ...(service.good === undefined &&
+      !service.wasStopped && { slotReleases: findSlotReleases(view, service, undefined, specVersion) }),
     wasStopped: undefined,
     previousSpec: undefined,
     previousSpecVersion: undefined,

@@ -42,19 +42,9 @@ export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
   return rollForward(tx, service, undone, `not rolled back, because ${changed}`, false)
 }
 
-/**
- * Records that a rollback has worked, so that a later crash no longer rolls forward. Call it when a task becomes
- * healthy.
- */
-export function confirmRollback(tx: Tx, service: Service): Service {
-  if (!service.updateStatus?.isUnconfirmed) return service
-  const { isUnconfirmed: _confirmed, ...updateStatus } = service.updateStatus
-  return tx.update('services', service.id, { updateStatus })
-}
-
 /** Returns the release that an unfinished automatic rollback replaces, unless a user has changed the service since. */
 function findUndoneRelease(view: View, service: Service): Release | undefined {
-  if (!isRollingBack(service) && !service.updateStatus?.isUnconfirmed) return undefined
+  if (!isRollingBack(service)) return undefined
   const last = listRevisions(view, service.id).at(-1)
   const deployment = findOpenDeployment(view, getStackName(service))
   if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined

@@ -30,8 +30,6 @@ export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   /** Whether a canary is serving, and has neither passed nor failed yet. */
   readonly hasCanary?: boolean
-  /** Whether the release has worked before. The update then ends without a monitor period. */
-  readonly isProven?: boolean
   readonly nowMs: number
   /** Wall-clock time, for the start and end times that users see. */
   readonly wallMs: number
@@ -131,6 +129,8 @@ export class Rollout {
   #provenAtMs: number | undefined
   /** Whether some slot has served or finished with an up-to-date task. */
   #hasServed = false
+  /** Like `#hasServed`, but a task without a verdict does not count, because its node may be lost. */
+  #hasPassed = false
   /** Keys of the slots that the update has left behind after its deadline. */
   readonly skipped = new Set<string>()
 
@@ -215,9 +215,9 @@ export class Rollout {
     return undefined
   }
 
-  /** The unplaceable slots that the rollout waits for. It waits only until the new release has worked in some slot. */
+  /** The unplaceable slots that the rollout waits for. It waits only while no other slot can show that the release works. */
   get #awaited() {
-    return this.#hasServed ? [] : [...this.#unplaceable]
+    return this.#hasPassed || this.#undecided.size > 0 ? [] : [...this.#unplaceable]
   }
 
   /**
@@ -267,34 +267,21 @@ export class Rollout {
   }
 
   /** Whether the rollout still waits for some slot. */
-  #isBusy({ hasCanary, isProven }: RolloutView): boolean {
-    if (hasCanary) return true
-    // For a release that has worked before, the update delay only spaces out the slots. So once no slot is queued, the
-    // rollout does not wait for the delay.
-    const skipsDelay = isProven && [...this.#queues.values()].every(({ size }) => size === 0)
-    const active = this.#active.size - (skipsDelay ? this.#doneAtMs.size : 0)
-    return active + this.#leaving.size + this.#awaited.length > 0
+  #isBusy({ hasCanary = false }: RolloutView): boolean {
+    return hasCanary || this.#active.size + this.#leaving.size + this.#awaited.length > 0
   }
 
   /** Ends a rollout that has no slots left, unless it must still monitor its new tasks. */
-  #finish({
-    service,
-    nowMs,
-    wallMs,
-    isProven,
-  }: RolloutView): Partial<RolloutStep> & Pick<RolloutStep, 'done'> {
+  #finish({ service, nowMs, wallMs }: RolloutView): Partial<RolloutStep> & Pick<RolloutStep, 'done'> {
     if (this.#isHeldBack) return { done: true }
     // The rollout has only moved or restarted tasks, so there is no update to complete.
     if (!isUpdating(service)) return { done: true, hasWorked: service.updateStatus === undefined }
 
-    const hasUndecided = this.#undecided.size > 0
-    if (!isProven) {
-      // The update is not complete until every new task has its verdict, and has run for the monitor period.
-      if (hasUndecided) return { done: false }
-      const monitorFromMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity)
-      const stableAtMs = monitorFromMs + updateRules(service).monitorMs
-      if (nowMs < stableAtMs) return { done: false, recheckAtMs: stableAtMs }
-    }
+    // The update is not complete until every new task has its verdict, and has run for the monitor period.
+    if (this.#undecided.size > 0) return { done: false }
+    const monitorFromMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity)
+    const stableAtMs = monitorFromMs + updateRules(service).monitorMs
+    if (nowMs < stableAtMs) return { done: false, recheckAtMs: stableAtMs }
 
     this.#total = 0
     const { slots = 1, failures = 0 } = service.updateStatus?.rollout ?? {}
@@ -305,7 +292,7 @@ export class Rollout {
       done: true,
       // With `continue`, an update completes even if all its slots have failed.
       hasWorked: this.#hasServed && failures < slots,
-      updateStatus: buildCompletedStatus(service, wallMs, hasUndecided),
+      updateStatus: buildCompletedStatus(service, wallMs),
     }
   }
 
@@ -429,6 +416,7 @@ export class Rollout {
     if (serves || isDone) this.#hasServed = true
     if (serves && tasks.filter(isLive).some(isUndecided)) this.#undecided.add(key)
     else this.#undecided.delete(key)
+    if (isDone || (serves && !this.#undecided.has(key))) this.#hasPassed = true
 
     this.#doneAtMs.delete(key)
     if (progress.kind === 'settling') this.#noteDelay(key, tasks, progress.untilMs, view)
@@ -488,7 +476,7 @@ function isAhead(service: Service, { tasks }: RolloutSlot): boolean {
   return tasks.some((task) => isLive(task) && isUnproven(service, task))
 }
 
-function buildCompletedStatus(service: Service, wallMs: number, hasUndecided: boolean): UpdateStatus {
+function buildCompletedStatus(service: Service, wallMs: number): UpdateStatus {
   const { startedAtMs, rollbackReason, cause, verdict } = service.updateStatus ?? {}
   const rollback = isRollingBack(service)
   return {
@@ -496,7 +484,6 @@ function buildCompletedStatus(service: Service, wallMs: number, hasUndecided: bo
     completedAtMs: wallMs,
     message: rollback ? 'rollback completed' : 'update completed',
     ...fieldGroup({ startedAtMs, rollbackReason, cause, verdict }),
-    ...(rollback && cause !== undefined && hasUndecided && { isUnconfirmed: true }),
   }
 }
 

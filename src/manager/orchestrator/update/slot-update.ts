@@ -10,7 +10,6 @@ import {
   hasHealthCheck,
   hasPlacementError,
   isLive,
-  isMonitored,
   isPortless,
   isServing,
   isUndecided,
@@ -114,7 +113,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 function describePredecessor(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
   // For such a task, the node relies on the health check alone, so it is unknown whether the task listens.
-  const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !receivesTraffic(task)
+  const isUnchecked = task.origin?.fromCompose && hasHealthCheck(task) && !receivesTraffic(task)
   if (isPortless(task) || isUnchecked) return undefined
   const { mainPort: port } = task.status
   return { kind: 'listening', ...(port !== undefined && { port }) }
@@ -163,8 +162,7 @@ export function getSlotProgress(
   if (isServing(updated)) {
     // A task in a crash loop serves briefly after each restart. If that counted as success, each restart would let the
     // update stop another working task. So wait for the task's verdict, and for the monitor period.
-    const needsVerdict = isInCrashLoop && isPaced && !isRollback(service)
-    if (needsVerdict && isUndecided(updated)) return { kind: 'busy' }
+    if (isInCrashLoop && isPaced && isUndecided(updated)) return { kind: 'busy' }
     const followsCrash = tasks.some(
       (task) => task.status.state === TaskState.Failed && isUnproven(service, task),
     )

@@ -80,7 +80,7 @@ for (const [image, behaviour] of Object.entries({
   })
 }
 
-test('a service that fails after its own update returns only until the verdict', async (t) => {
+test('a service that fails after its own update is only restarted', async (t) => {
   const shop = await openShop(t, {
     'web:2': crashesAfter(20_000),
     'slow:3': fails,
@@ -93,8 +93,9 @@ test('a service that fails after its own update returns only until the verdict',
   await shop.begin([service('web:2'), service('slow:2', slowly)])
   await shop.h.run(10_000)
   shop.h.behaviours.set('web:2', fails)
-  assert.equal(await shop.verdict(), 'failed rolled-back web')
+  assert.equal(await shop.verdict(), 'failed crashed web')
   await shop.h.run(90_000)
+  assert.equal(shop.named('web').spec.TaskTemplate?.ContainerSpec?.Image, 'web:2')
 
   assert.equal(await shop.deploy([service('web:3'), service('slow:3')]), 'failed rolled-back slow')
   await shop.h.run(30_000)

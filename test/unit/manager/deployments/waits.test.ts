@@ -134,16 +134,16 @@ test('a release that is replaced during its watch is a target for rollbacks, but
   assert.equal(shop.attempt().lastGood, 2)
 })
 
-test('an automatic rollback is reported as soon as the old release serves again', async (t) => {
+test('an automatic rollback is reported as soon as the old release is healthy again', async (t) => {
   const shop = await openStack(t, { 'web:1': slow, 'web:2': fails })
   await shop.deploy([service('web:1')])
   const verdict = await shop.deploy([service('web:2', { UpdateConfig: { FailureAction: 'rollback' } })])
   assert.deepEqual([verdict, shop.running()], ['failed rolled-back web', ['web:1']])
   assert.equal(shop.named('web').updateStatus?.state, 'rollback_completed')
-  assertFollows(shop.h.store.clock.nowMs(), statusTimeMs(newest(shop, 'web')))
+  assertFollows(shop.h.store.clock.nowMs(), statusTimeMs(newest(shop, 'web')) + monitorMs)
 })
 
-test('a rollback is done when it serves, unless its release has never worked', async (t) => {
+test('a rollback ends with its monitor period, and fails if its release crashes', async (t) => {
   const shop = await openStack(t, { 'web:1': slow, 'web:2': { endsAfterMs: 2000 } })
   for (const tag of [1, 2, 3]) await shop.deploy([service(`web:${tag}`)])
   const numberOf = (image: string) =>
@@ -153,23 +153,23 @@ test('a rollback is done when it serves, unless its release has never worked', a
     [await shop.rollBack([], numberOf('web:1')), shop.running(), shop.problems()],
     ['done', ['web:1'], []],
   )
-  assertFollows(shop.h.store.clock.nowMs(), statusTimeMs(newest(shop, 'web')))
+  assertFollows(shop.h.store.clock.nowMs(), statusTimeMs(newest(shop, 'web')) + monitorMs)
   assert.match(await shop.rollBack([], numberOf('web:2')), /^failed/)
 })
 
-test('a stop, a start, a restart and a scaling end with the last change of a task', async (t) => {
+test('a stop, a start, a restart and a scaling wait only for the monitor period of the tasks that they start', async (t) => {
   const shop = await openStack(t, programs)
   await shop.deploy(release(1), chain)
   const { view, clock } = shop.h.store
   const isDone = () =>
     view.services.list().every((one) => judgeReplicas(view, one, clock.nowMs()).state === 'done')
   const scale = (Replicas: number) => shop.update(service('web:1', { Mode: { Replicated: { Replicas } } }))
-  for (const [command, running] of [
-    [() => shop.operate('stop'), 0],
-    [() => shop.operate('start'), 2],
-    [() => shop.operate('restart'), 2],
-    [() => scale(3), 4],
-    [() => scale(1), 2],
+  for (const [command, running, waitMs] of [
+    [() => shop.operate('stop'), 0, 0],
+    [() => shop.operate('start'), 2, monitorMs],
+    [() => shop.operate('restart'), 2, monitorMs],
+    [() => scale(3), 4, monitorMs],
+    [() => scale(1), 2, 0],
   ] as const) {
     const before = view.tasks.list().filter(isRunning)
     await command()
@@ -177,7 +177,7 @@ test('a stop, a start, a restart and a scaling end with the last change of a tas
     const after = view.tasks.list().filter(isRunning)
     assert.equal(after.length, running)
     assert.notDeepEqual(after, before)
-    assertFollows(clock.nowMs(), Math.max(...view.tasks.list().map(statusTimeMs)))
+    assertFollows(clock.nowMs(), Math.max(...view.tasks.list().map(statusTimeMs)) + waitMs)
   }
 })
 

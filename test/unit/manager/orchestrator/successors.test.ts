@@ -148,7 +148,7 @@ test('an update that continues past a missing image tries once, if tasks are not
   )
   await h.updateService(id, withImage('typo:1'))
   await h.run(10_000)
-  assert.deepEqual([h.service(id).updateStatus?.state, h.tasks(id).length, runsOld()], ['completed', 2, true])
+  assert.deepEqual([h.service(id).updateStatus?.state, h.tasks(id).length, runsOld()], ['paused', 2, true])
   await h.stop()
 })
 
