@@ -2,7 +2,7 @@ import type { TableName } from '../model/objects.js'
 import { referencesOf } from '../store/index-keys.js'
 import type { Tx, View } from '../store/store.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
-import { listRollbackTargets } from './policy/revisions.js'
+import { listRollbackTargets } from './releases/revisions.js'
 
 /** A tick reads the history of all services, so wait this long to handle a burst of changes in one tick. */
 const delayMs = 1000

@@ -23,7 +23,7 @@ import {
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
 import { findStage } from '../manager/orchestrator/status/stage.js'
-import { currentRevision } from '../manager/policy/revisions.js'
+import { currentRevision } from '../manager/releases/revisions.js'
 import { formatCount } from '../model/text/units.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'

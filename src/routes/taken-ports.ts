@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { mapLimit } from '../env/map-limit.js'
-import { listKeptPorts } from '../manager/policy/good-release.js'
+import { listKeptPorts } from '../manager/releases/in-use.js'
 import { SwarmError } from '../model/errors.js'
 import {
   formatPort,

@@ -14,6 +14,7 @@ const layers: readonly (readonly string[])[] = [
   ['client'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'compose', 'systemd'],
   ['manager/loop', 'manager/policy'],
+  ['manager/releases'],
   ['manager/data', 'manager/deployer-rules'],
   [
     ...['events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
+import { currentRevision, listRevisions } from '../../manager/releases/revisions.js'
 import { badRequest, notFound } from '../../model/errors.js'
 import { isSite, parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
 import { completeTime, formatTime, parseTime } from '../../model/text/time.js'

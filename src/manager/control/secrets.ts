@@ -15,7 +15,7 @@ import {
 } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
-import { dropEarlierReleases, listServicesNeeding } from '../policy/good-release.js'
+import { dropEarlierReleases, listServicesNeeding } from '../releases/in-use.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'

@@ -10,7 +10,6 @@ import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isRollback } from '../../model/services/update-state.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, computeServiceState, explainAutoRollback } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import {
@@ -26,7 +25,8 @@ import {
   type Attempted,
   findAttempt,
 } from '../policy/deployments.js'
-import { currentRevision } from '../policy/revisions.js'
+import { currentRevision } from '../releases/revisions.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 import type { Tx, View } from '../../store/store.js'
 import type { StackChange } from './interface.js'
 import { outdatedError } from '../../model/errors.js'

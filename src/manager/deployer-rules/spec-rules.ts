@@ -21,7 +21,7 @@ import type {
   UpdateConfig,
 } from '../../model/spec/index.js'
 import { formatBytes, parseBytes } from '../../model/text/units.js'
-import { listRevisions } from '../policy/revisions.js'
+import { listRevisions } from '../releases/revisions.js'
 import { objectLabels, workloadLabels } from './label-rules.js'
 import { mountRule, plainPath } from './mount-rules.js'
 import {

@@ -3,10 +3,11 @@ import type { Service } from '../../model/objects.js'
 import { servesAsDesired } from '../../model/tasks/task-predicates.js'
 import { isUpdating } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
-import { hasNamedRelease, isTaskDirty } from '../orchestrator/dirty.js'
+import { isTaskDirty } from '../orchestrator/dirty.js'
 import { stableMs } from '../orchestrator/restart-policy.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { answersFor, listDeployedServices, type Attempted } from '../policy/deployments.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 
 /** Lists the services that the deployment still answers for, and that have the spec that it gave them. */
 export function listWatchedServices(view: View, deployment: Attempted): readonly Service[] {

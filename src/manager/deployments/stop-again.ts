@@ -5,7 +5,6 @@ import { isSwitchedOff } from '../../model/services/releases.js'
 import { isActiveTask, isAssigned, isServing } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
-import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { mustComplete } from '../policy/completion.js'
 import {
   listDeployedServices,
@@ -16,6 +15,7 @@ import {
   type Attempted,
 } from '../policy/deployments.js'
 import { stopService } from '../policy/stop-service.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 
 /** Stops the services that `planStopAgain` lists. */
 export function stopAgain(tx: Tx, stack: string): void {

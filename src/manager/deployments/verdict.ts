@@ -8,7 +8,6 @@ import { stackLabel } from '../../model/stacks/stack.js'
 import { isPaused } from '../../model/services/update-state.js'
 import { isActiveTask, isRunning, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { listDeployedServices, type Attempted } from '../policy/deployments.js'
 import { listSidecars } from '../policy/sidecars.js'
@@ -19,6 +18,7 @@ import {
   explainFailure,
   type ReleaseVerdict,
 } from './service-verdict.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 
 /** How long the report of a failed deployment waits for the sidecars of a service that was rolled back. */
 const sidecarStartMs = 30_000

@@ -3,7 +3,7 @@ import { getLocalDigest } from '../../model/images/local-images.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import type { Tx, View } from '../../store/store.js'
 import { setPresence } from '../policy/local-images.js'
-import { listRecentSpecs } from '../policy/revisions.js'
+import { listRecentSpecs } from '../releases/revisions.js'
 
 /**
  * Returns which of a node's images a service still runs or could roll back to. The node sends its list, instead of

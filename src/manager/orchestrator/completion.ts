@@ -8,8 +8,8 @@ import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
 import { listGoodDeployments } from '../policy/deployments.js'
 import { isSameExceptPlacement } from '../policy/same-spec.js'
-import { hasNamedRelease } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 
 /**
  * Whether a task was meant to end: it has exited with code 0, and is not restarted. The exit counts as an outage

@@ -2,14 +2,13 @@
 // release is one version of a service's spec.
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
-import type { Deployment, Node, Release, Service, Task } from '../../model/objects.js'
+import type { Node, Release, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/placement/platform.js'
-import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
+import type { TaskSpec } from '../../model/spec/index.js'
 import { isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isMidUpdate } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
-import { normalizeSpec } from '../policy/deployments.js'
 import { isSameValue } from '../policy/equal.js'
 import { isSameExceptPlacement, isSameEndpoint } from '../policy/same-spec.js'
 
@@ -58,24 +57,6 @@ function authDiffers(service: Release, task: DirtyTask): boolean {
   const { state } = task.status
   const hasImage = state >= TaskState.Ready && state <= TaskState.Running
   return !(isLive(task) && hasImage)
-}
-
-/** Whether two specs describe the same tasks. */
-export function isSameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
-  const template = a.TaskTemplate ?? {}
-  const other = b.TaskTemplate ?? {}
-  return (
-    isSameExceptPlacement(template, other) &&
-    isSameValue(template.Placement, other.Placement) &&
-    isSameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
-    !labelsReplaceTasks(a.Labels, b.Labels)
-  )
-}
-
-/** Whether the service still has the spec that the deployment gave it, apart from scaling and `--force`. */
-export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
-  const named = services.find(({ Name }) => Name === spec.Name)
-  return named !== undefined && isSameRelease(named, normalizeSpec(view, spec))
 }
 
 /** Whether a task can stay on its node after a change of its service's placement. */

@@ -2,8 +2,21 @@
 // of the environment variables, do not count.
 import { memoize } from '../../env/memoize.js'
 import { byText } from '../../env/order.js'
-import type { EndpointSpec, Mount, TaskSpec } from '../../model/spec/index.js'
+import type { EndpointSpec, Mount, TaskSpec, ServiceSpec } from '../../model/spec/index.js'
 import { isSameValue } from './equal.js'
+import { labelsReplaceTasks } from '../../model/labels/index.js'
+
+/** Whether two specs describe the same tasks. */
+export function isSameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
+  const template = a.TaskTemplate ?? {}
+  const other = b.TaskTemplate ?? {}
+  return (
+    isSameExceptPlacement(template, other) &&
+    isSameValue(template.Placement, other.Placement) &&
+    isSameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
+    !labelsReplaceTasks(a.Labels, b.Labels)
+  )
+}
 
 /**
  * Whether two task specs are equal apart from their placement. The result is cached, because every task of a service

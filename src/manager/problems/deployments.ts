@@ -15,7 +15,6 @@ import { isPaused, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { findChangedFiles } from '../data/changed-files.js'
 import { listDroppedData, listReturningMounts, stackChange } from '../data/check-change.js'
-import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import { computeServiceState } from '../orchestrator/index.js'
 import { explainAutoRollback } from '../orchestrator/status/service-state.js'
@@ -27,6 +26,7 @@ import {
 } from '../policy/deployments.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
 import { listAccessRules } from '../../model/services/sites.js'
+import { hasNamedRelease } from '../releases/deployed.js'
 
 const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>

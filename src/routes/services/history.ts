@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
+import { currentRevision, listRevisions } from '../../manager/releases/revisions.js'
 import type { RevisionCause, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'

@@ -3,7 +3,7 @@
 // proxy then admits only the clients that all of them admit.
 
 import { memoize } from '../../../env/memoize.js'
-import { listSpecsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/releases/in-use.js'
 import { userName, readSecretUsers } from '../../../manager/policy/password-secret.js'
 import { listCommonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { readSecretCertificate } from '../../../manager/policy/certificate-secret.js'
-import { listSpecsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/releases/in-use.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'

@@ -11,7 +11,7 @@ import {
   isDrained,
   listStorageNodes,
 } from '../../../manager/policy/local-images.js'
-import { listRecentSpecs } from '../../../manager/policy/revisions.js'
+import { listRecentSpecs } from '../../../manager/releases/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'

@@ -6,7 +6,7 @@ import { getHostname, type LocalImage, type Node, type Service } from '../../../
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { listSpecsInUse } from '../../../manager/policy/good-release.js'
+import { listSpecsInUse } from '../../../manager/releases/in-use.js'
 import {
   describeTransfer,
   isDrained,

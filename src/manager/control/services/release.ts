@@ -12,7 +12,6 @@ import { isPaused, isRollback, isUpdating } from '../../../model/services/update
 import type { Patch } from '../../../store/action.js'
 import type { Tx } from '../../../store/store.js'
 import { hasCompletedBefore } from '../../orchestrator/completion.js'
-import { isSameRelease } from '../../orchestrator/dirty.js'
 import { isSameValue } from '../../policy/equal.js'
 import { listFillingTasks } from '../../orchestrator/slot.js'
 import { computeServiceState, listSlots } from '../../orchestrator/status/service-state.js'
@@ -24,6 +23,7 @@ import {
 } from '../../orchestrator/update/good-release.js'
 import { hasChanged, findRunningDeployment } from '../../policy/deployments.js'
 import { findCurrentTask, getSlotRelease } from '../../policy/current-task.js'
+import { isSameRelease } from '../../policy/same-spec.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isUnstable } from '../../orchestrator/restart-policy.js'
 

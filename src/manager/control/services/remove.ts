@@ -1,4 +1,4 @@
-import { removeRevisions } from '../../policy/revisions.js'
+import { removeRevisions } from '../../releases/revisions.js'
 import { rememberService } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'

@@ -16,18 +16,19 @@ import {
   findRemovedNetwork,
   withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
-import { isTaskDirty, isSameRelease } from '../../orchestrator/dirty.js'
+import { isTaskDirty } from '../../orchestrator/dirty.js'
 import { computeServiceState } from '../../orchestrator/status/service-state.js'
 import { listMigrations } from '../../policy/completion.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { recordImages } from '../../policy/local-images.js'
-import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
+import { currentRevision, keepRevision, listRevisions } from '../../releases/revisions.js'
 import {
   stopService,
   forgetReleasesPatch,
   hasStoppedContainers,
   isStoppedByUser,
 } from '../../policy/stop-service.js'
+import { isSameRelease } from '../../policy/same-spec.js'
 import { listStoredData, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
@@ -139,7 +140,7 @@ export function changeService(
   applySpec(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
 }
 
-/** Implements `Control.rollbackService`. See `src/manager/policy/revisions.ts` for revision numbers. */
+/** Implements `Control.rollbackService`. See `src/manager/releases/revisions.ts` for revision numbers. */
 export function rollbackService(
   context: ControlContext,
   args: RollbackArgs,

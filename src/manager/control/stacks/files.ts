@@ -16,7 +16,7 @@ import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
 import { checkConfigSpec, checkSecretSpec } from '../secrets.js'
 import { nameConflict } from './ownership.js'
-import { listRollbackTargets } from '../../policy/revisions.js'
+import { listRollbackTargets } from '../../releases/revisions.js'
 import { hasSameContent } from '../replace-file.js'
 
 /** The configs or the secrets of a deployment, after `placeFiles` has found or created them. */

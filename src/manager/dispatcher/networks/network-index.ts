@@ -12,7 +12,7 @@ import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { isDesired, isOpeningPorts, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Commit, View } from '../../../store/store.js'
 import { listHolders, ownsRoute } from '../../policy/fixed-addresses.js'
-import { listKeptPorts } from '../../policy/good-release.js'
+import { listKeptPorts } from '../../releases/in-use.js'
 import { ChangeLog } from './change-log.js'
 import { Claims, type ClaimConflict } from './claims.js'
 import {

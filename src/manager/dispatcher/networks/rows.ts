@@ -42,7 +42,7 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
-import { findReleaseWithPort } from '../../policy/good-release.js'
+import { findReleaseWithPort } from '../../releases/in-use.js'
 import { ownPublishOptions } from '../../policy/publish-options.js'
 import { isSameEndpoint } from '../../policy/same-spec.js'
 

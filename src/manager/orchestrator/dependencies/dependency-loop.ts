@@ -8,10 +8,10 @@ import type { Tx, View } from '../../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
 import { listMigrations } from '../../policy/completion.js'
 import { findOpenDeployment, type Attempted } from '../../policy/deployments.js'
-import { hasNamedRelease } from '../dirty.js'
 import { isSettled, computeServiceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 import { findStage, hasReached, hasStarted } from '../status/stage.js'
+import { hasNamedRelease } from '../../releases/deployed.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the

@@ -18,7 +18,7 @@ import {
 } from '../../../model/services/update-state.js'
 import { isAwaited } from '../../policy/completion.js'
 import { describeImageWait } from '../../policy/local-images.js'
-import { findLastUndoneRevision } from '../../policy/revisions.js'
+import { findLastUndoneRevision } from '../../releases/revisions.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { isMigrating } from '../../policy/completion.js'
 import { describeOversize } from '../../policy/service-size.js'

@@ -13,7 +13,7 @@ import { canonicalize, ServiceSpecSchema, type ContainerSpec } from '../../../mo
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
 import { listDeployments, normalizeSpec } from '../../policy/deployments.js'
-import { listRevisions } from '../../policy/revisions.js'
+import { listRevisions } from '../../releases/revisions.js'
 
 type Spec = Service['spec']
 type Labels = Readonly<Record<string, string>>

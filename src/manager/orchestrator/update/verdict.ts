@@ -23,12 +23,13 @@ import { mustComplete } from '../../policy/completion.js'
 import { findOpenDeployment, hasBeenStable } from '../../policy/deployments.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
-import { hasNamedRelease, isTaskDirty } from '../dirty.js'
+import { isTaskDirty } from '../dirty.js'
 import { countFailures, hasCompletedRun, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
 import { getExtraMonitorMs } from '../status/stage.js'
 import { wouldRevert } from '../../policy/current-task.js'
 import { isExcused } from './excuses.js'
+import { hasNamedRelease } from '../../releases/deployed.js'
 
 /** A task of a service, with what the rules need to know about it. */
 export interface Judged {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service } from '../../../../src/model/objects.js'
-import { currentRevision, revisionLimit, listRevisions } from '../../../../src/manager/policy/revisions.js'
+import { currentRevision, revisionLimit, listRevisions } from '../../../../src/manager/releases/revisions.js'
 import { Fixture, aSpec, assertRpcFails } from './fixture.js'
 
 const image = (n: number) => aSpec({}, { Image: `busybox:${n}` })

@@ -6,7 +6,7 @@ import { computeServiceState } from '../../../../src/manager/orchestrator/index.
 import type { PortFault } from '../../../../src/model/objects.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { listRevisions } from '../../../../src/manager/policy/revisions.js'
+import { listRevisions } from '../../../../src/manager/releases/revisions.js'
 import { Harness, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 
 const minuteMs = 60_000

@@ -4,7 +4,7 @@ import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { isOpeningPorts } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { listRevisions } from '../../../../src/manager/policy/revisions.js'
+import { listRevisions } from '../../../../src/manager/releases/revisions.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { inOrder } from './builders.js'
 

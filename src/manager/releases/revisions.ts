@@ -5,7 +5,7 @@ import type { Revision, RevisionCause, Service } from '../../model/objects.js'
 import { listStoredSpecs } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
-import { keepPublishOptions } from './publish-options.js'
+import { keepPublishOptions } from '../policy/publish-options.js'
 
 /** How many previous specs are kept per service. */
 export const revisionLimit = 10

@@ -5,7 +5,7 @@ import {
   keepRevision,
   removeRevisions,
   listRevisions,
-} from '../../../../src/manager/policy/revisions.js'
+} from '../../../../src/manager/releases/revisions.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
