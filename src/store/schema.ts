@@ -20,7 +20,7 @@ import type {
 } from '../model/objects.js'
 import type { Labels } from '../model/labels/index.js'
 import { listFixedAddresses } from '../model/networks/fixed-addresses.js'
-import { listLiveReleases } from '../model/services/releases.js'
+import { listLiveReleases, hasSameReleases } from '../model/services/releases.js'
 import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { getStackName } from '../model/stacks/stack.js'
@@ -41,7 +41,7 @@ const byStack = <T extends Parameters<typeof getStackName>[0]>() =>
 
 /** Indexes a service by the keys of its current spec, and of the earlier specs (releases) that are still in use. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
-  hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good && a.slotReleases === b.slotReleases,
+  hasSameKeys: hasSameReleases,
   keysOf: (service) => [...new Set(listLiveReleases(service).flatMap(({ spec }) => keysOf(spec)))],
 })
 

@@ -6,7 +6,7 @@ import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model
 import { SwarmError } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
 import type { Service, User } from '../../model/objects.js'
-import { listStoredSpecs } from '../../model/services/releases.js'
+import { listStoredSpecs, getReleases } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -162,11 +162,11 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
  */
 function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly unknown[]): boolean {
   if (after.registryAuth === undefined || sentLogins.includes(after.registryAuth)) return false
-  const matchesLogin = (login: string | undefined, spec?: ServiceSpec) =>
-    login === after.registryAuth && repositoryOfImage(spec) === repositoryOfImage(after.spec)
-  return (
-    !matchesLogin(before.registryAuth, before.spec) &&
-    !matchesLogin(before.previousRegistryAuth, before.previousSpec)
+  const { newest, previous } = getReleases(before)
+  return ![newest, previous].some(
+    (release) =>
+      release?.registryAuth === after.registryAuth &&
+      repositoryOfImage(release?.spec) === repositoryOfImage(after.spec),
   )
 }
 

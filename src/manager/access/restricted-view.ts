@@ -7,12 +7,14 @@ import { mapValues } from '../../env/own.js'
 import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
 import { isHookLabel, maskHookVariables } from '../../model/labels/hooks.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
-import type { BucketWitness, Config, Meta, Service, User } from '../../model/objects.js'
+import type { BucketWitness, Config, Meta, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { ReadTable } from '../../store/table.js'
 import type { SwarmEvent } from '../events/event.js'
+import { listDeployedSpecs } from '../releases/deployed.js'
+import { mapSpecs } from '../../model/services/releases.js'
 
 /** Returns an object as a user may see it, or undefined to hide it. */
 type Show<T> = (object: T) => T | undefined
@@ -151,12 +153,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
         ...(unfitNodes && failoverObstacle && { failoverObstacle: hidden }),
       }
     }),
-    services: where(view.services, isOwn, ({ previousSpec, good, slotReleases, ...service }: Service) => ({
-      ...withSpec(service),
-      ...(good && { good: withSpec(good) }),
-      ...(slotReleases && { slotReleases: slotReleases.map(withSpec) }),
-      ...(previousSpec && { previousSpec: redactService(previousSpec) }),
-    })),
+    services: where(view.services, isOwn, (service) => mapSpecs(service, redactService)),
     revisions: where(view.revisions, isOwn, withSpec),
     removedServices: where(view.removedServices, isOwn, withSpec),
     removedStacks: where(view.removedStacks, ({ id }) => visibility.includes(id)),
@@ -165,7 +162,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
       ({ stack }) => visibility.includes(stack),
       ({ model: _model, ...deployment }) => ({
         ...deployment,
-        services: deployment.services.map(redactService),
+        services: listDeployedSpecs(deployment).map(redactService),
       }),
     ),
     tasks: where(

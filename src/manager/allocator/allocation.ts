@@ -15,7 +15,7 @@ import {
   type TaskNetwork,
   type VirtualIP,
 } from '../../model/objects.js'
-import { listLiveReleases, getRelease } from '../../model/services/releases.js'
+import { listLiveReleases, getRelease, listEarlierEndpoints } from '../../model/services/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
 import type { EndpointSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -340,11 +340,10 @@ function listTaskNetworks(
 }
 
 /** Returns the service's endpoint that was allocated for this spec, if any. */
-export function endpointWith(
-  { endpoint, earlierEndpoints = [] }: NewObject<Service>,
-  spec: EndpointSpec = {},
-): Endpoint | undefined {
-  return [endpoint, ...earlierEndpoints].find((allocated) => isDeepStrictEqual(allocated?.spec, spec))
+export function endpointWith(service: NewObject<Service>, spec: EndpointSpec = {}): Endpoint | undefined {
+  return [service.endpoint, ...listEarlierEndpoints(service)].find((allocated) =>
+    isDeepStrictEqual(allocated?.spec, spec),
+  )
 }
 
 /** Returns the endpoint for a new task. During an update, the task may belong to an earlier spec with other ports. */

@@ -10,7 +10,14 @@ import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
 import { listPortsInUse } from '../policy/ports-in-use.js'
-import { listEarlierReleases, listLiveReleases, getRelease } from '../../model/services/releases.js'
+import {
+  listEarlierReleases,
+  listLiveReleases,
+  getRelease,
+  hasSameReleases,
+  listEarlierEndpoints,
+  setEarlierEndpoints,
+} from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
@@ -234,9 +241,7 @@ class Allocator implements Loop {
     }
     // `completeService` has already allocated this new service.
     if (before === undefined && after.endpoint !== undefined) return
-    const hasOtherReleases =
-      before?.spec !== after.spec || before.good !== after.good || before.slotReleases !== after.slotReleases
-    if (hasOtherReleases) this.#dirty.services.add(id)
+    if (!hasSameReleases(before, after)) this.#dirty.services.add(id)
   }
 
   #onTask(id: string, task: Task | undefined): void {
@@ -401,9 +406,9 @@ class Allocator implements Loop {
     const earlier = listEarlierReleases(service)
       .flatMap(({ spec }) => endpointWith(service, spec.EndpointSpec) ?? [])
       .filter(({ spec }) => !isDeepStrictEqual(spec, endpoint.spec))
-    const earlierEndpoints = earlier.length === 0 ? undefined : [...new Set(earlier)]
-    if (!isDeepStrictEqual(earlierEndpoints, service.earlierEndpoints))
-      tx.update('services', service.id, { earlierEndpoints })
+    const kept = [...new Set(earlier)]
+    if (!isDeepStrictEqual(kept, listEarlierEndpoints(service)))
+      tx.update('services', service.id, setEarlierEndpoints(kept))
     if (endpoint !== before) {
       tx.update('services', service.id, { endpoint })
       // The endpoint changed, so retry the objects it may have unblocked: other services that need a port it released,

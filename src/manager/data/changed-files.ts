@@ -16,6 +16,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { Tx, View } from '../../store/store.js'
 import { findOpenDeployment } from '../policy/deployments.js'
 import { findCopy, listTasksUsing } from './copies.js'
@@ -34,7 +35,7 @@ export function hasNewImage(view: View, task: Task): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined || isRollback(service)) return false
   if (findOpenDeployment(view, getStackName(service)) === undefined) return false
-  return identifyImage(task.spec) !== identifyImage(service.previousSpec?.TaskTemplate)
+  return identifyImage(task.spec) !== identifyImage(getReleases(service).previous?.spec.TaskTemplate)
 }
 
 /** Copies a node's report of changed files to `LocalVolume.lastChange`, because the task may be deleted soon. */
@@ -65,7 +66,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
   if (listWritableMounts(previous).length === 0) return undefined
   const oldImage = identifyImage(previous.TaskTemplate)
   const stack = getStackName(service)
-  const sinceMs = service.good?.untilMs ?? findOpenDeployment(view, stack)?.attempt.startedAtMs
+  const sinceMs = getReleases(service).good?.untilMs ?? findOpenDeployment(view, stack)?.attempt.startedAtMs
   if (sinceMs === undefined || oldImage === identifyImage(service.spec.TaskTemplate)) return undefined
   const risk = `${quoteCommand(argv('skep rollback', stack ?? previous.Name))} would start the old image on those files, and it may crash or destroy data`
 

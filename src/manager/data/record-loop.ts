@@ -16,6 +16,7 @@ import {
   listSurplusRecords,
 } from './record-task.js'
 import { settleLeftMounts } from './services.js'
+import { hasSameReleases } from '../../model/services/releases.js'
 
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
 const tasksPerBatch = 10
@@ -118,12 +119,7 @@ export const createLocalDataLoop: LoopFactory = ({ store, newQueue, readEach }) 
           if (isLostNode(after)) mark(view.tasks.by('node', id))
           break
         case 'services':
-          if (
-            before?.spec === after?.spec &&
-            before?.good === after?.good &&
-            before?.slotReleases === after?.slotReleases
-          )
-            break
+          if (hasSameReleases(before, after)) break
           mark(view.tasks.by('service', id))
           if (after !== undefined) markService(after)
           break

@@ -9,7 +9,7 @@ import { repositoryOfImage } from '../../model/images/image-reference.js'
 import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import { findSidecarObstacle } from '../orchestrator/update/rollback-reach.js'
-import { isSwitchedOff } from '../../model/services/releases.js'
+import { isSwitchedOff, onlyNewestRelease } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
 import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
@@ -22,6 +22,7 @@ import { findProtectionObstacle, withCommonAccessRules } from '../orchestrator/u
 import { mayHaveStarted } from '../policy/current-task.js'
 import { stopService } from '../policy/stop-service.js'
 import { listDeployedServices, findLastGoodDeployment, type Attempted } from '../policy/deployments.js'
+import { findDeployedSpec, listDeployedSpecs } from '../releases/deployed.js'
 
 /**
  * Recreates the displaced services of a failed deployment, and clears `Attempt.displaced`. If a service is refused by
@@ -61,7 +62,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
   // to this write too, and not treat it as an administrator's.
   if (byDeployer) tx.visibility = getStackVisibility(lastGood.stack)
 
-  for (const storedSpec of lastGood.services) {
+  for (const storedSpec of listDeployedSpecs(lastGood)) {
     if (!displaced.includes(storedSpec.Name)) continue
     const spec = withNetworkIds(tx, storedSpec)
     const conflicts = findConflicts(tx, spec, deployed)
@@ -121,7 +122,7 @@ function mayReturn(
     const name = successor.spec.Name
     const isCulprit = name === deployment.attempt.cause?.serviceName
     if (!isCulprit && successor.waitsFor === undefined) return false
-    if (lastGood.services.some(({ Name }) => Name === name)) return false
+    if (findDeployedSpec(lastGood, name) !== undefined) return false
   }
   // A rival that has started may have upgraded the data.
   for (const rival of rivals) {
@@ -162,8 +163,7 @@ function unpublishSuccessor(tx: Tx, { id, spec, version, endpoint }: Service): v
     specVersion: version,
     // The allocator would free the ports only after this transaction.
     endpoint: endpoint && { ...endpoint, ports: [] },
-    good: undefined,
-    slotReleases: undefined,
+    ...onlyNewestRelease,
     updateStatus: { state: 'paused', startedAtMs: tx.nowMs, message },
   })
 }

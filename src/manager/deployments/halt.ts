@@ -1,5 +1,6 @@
 import type { Service } from '../../model/objects.js'
 import { isRollback, isUpdating } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { Tx, View } from '../../store/store.js'
 import { findObstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
@@ -53,7 +54,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
 function isStranded(view: View, service: Service, culprit: string): boolean {
   const owner = findOwnerService(view, service.spec.Labels)
   if (owner?.spec.Name !== culprit || isRollback(owner) || isRollback(service)) return false
-  const previousOwner = findOwnerService(view, service.previousSpec?.Labels)
+  const previousOwner = findOwnerService(view, getReleases(service).previous?.spec.Labels)
   return previousOwner !== undefined && previousOwner.id !== owner.id
 }
 

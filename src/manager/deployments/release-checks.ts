@@ -3,6 +3,7 @@
 import { mapLimit } from '../../env/map-limit.js'
 import type { Service } from '../../model/objects.js'
 import { isSite } from '../../model/services/sites.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { Tx, View } from '../../store/store.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { hasReached } from '../orchestrator/status/stage.js'
@@ -122,7 +123,7 @@ export function undoRegressions(tx: Tx, deployment: Attempted, failures: readonl
 /** Whether a rollback can be expected to end the site's errors. */
 function hasBetterRelease(view: View, { attempt }: Attempted, service: Service): boolean {
   // For a new site, an error at `/` may be normal. The site stays, so that the user can acknowledge the problem.
-  if (!isSite(service.previousSpec?.Labels)) return false
+  if (!isSite(getReleases(service).previous?.spec.Labels)) return false
   // The user is rolling back because of an outage. Undoing that would restore the release that caused it.
   const wasDownBefore = service.outage !== undefined && service.outage.sinceMs < attempt.startedAtMs
   if (attempt.isRollback && wasDownBefore) return false

@@ -15,6 +15,7 @@ import {
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
 import { isPaused } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { blocksSuccessor } from '../orchestrator/slot.js'
@@ -181,7 +182,7 @@ function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVe
   }
   const facts = collectSlotFacts(view, service, nowMs)
   // The new release may not start yet, and there is no earlier one.
-  const hasNoRelease = service.waitsFor !== undefined && service.good === undefined
+  const hasNoRelease = service.waitsFor !== undefined && getReleases(service).good === undefined
   if (hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))) {
     return { state: 'failed', cause: explainDownReplicas(view, service, nowMs) }
   }

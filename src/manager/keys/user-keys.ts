@@ -7,9 +7,11 @@ import type { Service } from '../../model/objects.js'
 import { Shape } from '../../model/validation/shape.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { getTlsSecret } from '../../model/services/sites.js'
+import { listRegistryAuths } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { sorted, type KeyFinder, type KeyState } from './key-state.js'
+import { listRollbackTargets } from '../releases/revisions.js'
 
 // The credentials that users have given to the swarm, such as secrets and registry logins. Skep cannot revoke them:
 // only their issuer can. So each `KeyFinder` here lists one kind for `skep keys`, and tells the user how to replace it.
@@ -74,15 +76,10 @@ export const registryLogins: KeyFinder = ({ view }) => {
 }
 
 /** Names the logins of a service and its tasks, such as `ci at ghcr.io`. The Docker CLI also sends empty ones. */
-function listLogins(
-  view: View,
-  { id, spec, registryAuth, previousRegistryAuth, good, slotReleases = [] }: Service,
-): readonly string[] {
+function listLogins(view: View, service: Service): readonly string[] {
+  const { id, spec } = service
   const headers = [
-    registryAuth,
-    previousRegistryAuth,
-    good?.registryAuth,
-    ...slotReleases.map((release) => release.registryAuth),
+    ...listRegistryAuths(service),
     ...view.tasks.by('service', id).map((task) => task.registryAuth),
   ]
   const registry =
@@ -123,10 +120,8 @@ export const configs: KeyFinder = ({ view }) =>
  */
 export const specValues: KeyFinder = ({ view }) => {
   const specs = [
-    ...[view.services, view.revisions, view.removedServices].flatMap((table) =>
-      table.unsorted().map(({ spec }) => spec),
-    ),
-    ...view.deployments.unsorted().flatMap(({ services }) => services),
+    ...[view.services, view.removedServices].flatMap((table) => table.unsorted().map(({ spec }) => spec)),
+    ...listRollbackTargets(view),
   ]
   const names = [
     ...specs.filter(hasValues).map(({ Name }) => Name),

@@ -6,7 +6,7 @@ import type { Env } from '../../env/env.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
-import { isHeldBack, runsNoTasks } from '../../model/services/releases.js'
+import { isHeldBack, runsNoTasks, hasSameReleases } from '../../model/services/releases.js'
 import { getServiceMode } from '../../model/services/service-mode.js'
 import {
   isDead,
@@ -108,7 +108,7 @@ export class DirtySet {
 
     // The service has forgotten its earlier specs (releases), for example because a user has removed a secret that they
     // used.
-    if ((before.good ?? before.slotReleases) !== (after.good ?? after.slotReleases)) return true
+    if (!hasSameReleases(before, after)) return true
     // The update's state is unchanged, so this commit at most counts a failure. Such a commit can arrive after the
     // rollout has ended, and must not begin another rollout.
     if (before.updateStatus?.state === after.updateStatus.state) return false

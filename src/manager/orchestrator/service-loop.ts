@@ -4,7 +4,7 @@
 import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
-import { runsNoTasks } from '../../model/services/releases.js'
+import { runsNoTasks, isBetweenReleases, onlyNewestRelease } from '../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../model/services/service-mode.js'
 import {
   isCandidate,
@@ -33,7 +33,7 @@ import type { SlotId } from './task.js'
 import { mayStopAnother } from './update/budget.js'
 import { listCanaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
-import { countFailedSlot, isOnTrial, pauseIfLeftBehind } from './update/failure.js'
+import { countFailedSlot, countsFailures, pauseIfLeftBehind } from './update/failure.js'
 import { storeVersionOnData } from './update/good-release.js'
 import { rollForwardIfFilesChanged } from './update/roll-forward.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
@@ -215,7 +215,7 @@ class ServiceLoop implements Loop {
    */
   #planRollout(planned: Service, slotIds: readonly SlotId[]): readonly PlanStep[] {
     const { id } = planned
-    if (slotIds.length === 0 && !isUpdating(planned) && !keepsReleases(planned)) {
+    if (slotIds.length === 0 && !isUpdating(planned) && !isBetweenReleases(planned)) {
       this.#rollouts.delete(id)
       return []
     }
@@ -238,7 +238,7 @@ class ServiceLoop implements Loop {
     const conclude = (tx: Tx) => {
       const service = current(tx)
       if (service === undefined) return
-      if (isUpdating(service) || keepsReleases(service) || rollout.isNeeded) {
+      if (isUpdating(service) || isBetweenReleases(service) || rollout.isNeeded) {
         rollout.endScan(service)
         this.#rollouts.set(id, rollout)
         this.#marks.rollouts.add(id)
@@ -363,7 +363,7 @@ class ServiceLoop implements Loop {
         continue
       }
 
-      if (!failsSlot(rule, { view: tx, service, task, ranMs }) || !isOnTrial(tx, service)) continue
+      if (!failsSlot(rule, { view: tx, service, task, ranMs }) || !countsFailures(tx, service)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       countFailedSlot(tx, service, task)
@@ -398,8 +398,8 @@ class ServiceLoop implements Loop {
     }
     if (step.done && updateStatus !== undefined) next = pauseIfLeftBehind(tx, next)
     // Forget the earlier specs only if no outdated task is left. Tasks on paused nodes may not have been updated yet.
-    if (hasWorked && keepsReleases(next) && !hasUnfinishedUpdate(tx, next))
-      tx.update('services', id, { good: undefined, slotReleases: undefined })
+    if (hasWorked && isBetweenReleases(next) && !hasUnfinishedUpdate(tx, next))
+      tx.update('services', id, onlyNewestRelease)
     if (step.done) this.#rollouts.delete(id)
     if (step.more) this.#marks.rollouts.add(id)
     const recheckAtMs = Math.min(step.recheckAtMs ?? Infinity, enforceDeadline(tx, id, rollout))
@@ -424,11 +424,6 @@ function noteStopFirst(tx: Tx, service: Service, slotId: SlotId, successor: Task
   const why = obstacle === undefined ? 'where the old task is in the way' : `because ${obstacle}`
   const message = `${what} in progress: stop-first on ${where}, ${why}`
   tx.update('services', service.id, { updateStatus: { ...status, message } })
-}
-
-/** Whether the service still stores earlier specs, which it does until an update has worked. */
-function keepsReleases({ good, slotReleases }: Service): boolean {
-  return good !== undefined || slotReleases !== undefined
 }
 
 /**

@@ -5,7 +5,7 @@ import { groupBy } from '../../env/group-by.js'
 import { hasFixedAddress } from '../../model/networks/fixed-addresses.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
-import { isHeldBack } from '../../model/services/releases.js'
+import { isHeldBack, getReleases } from '../../model/services/releases.js'
 import {
   isDead,
   isDesired,
@@ -69,7 +69,7 @@ function triesNewestFirst(service: Service): boolean {
   // The update has not begun, so the same write has added the replica and changed the spec.
   if (service.updateStatus === undefined) return true
   // The older release has not worked either.
-  return service.good === undefined
+  return getReleases(service).good === undefined
 }
 
 /** Whether the current task has ended, and neither its restart policy nor a user asks for another task. */

@@ -2,7 +2,7 @@
 // one current task, which restarts with the release that it already has, even during an update. The slot may also have
 // one candidate: a task that a rollout has created to replace the current task. See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
-import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
+import { getRelease, getSafestRelease } from '../../model/services/releases.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
 import {
   isCandidate,
@@ -35,13 +35,7 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 
 /** Returns the release with which a slot's current task restarts, or with which a new slot starts. */
 export function getSlotRelease(service: Service, current: Task | undefined): Release {
-  if (current === undefined || current.requested?.fallBack) {
-    // No release has worked yet, so use a release that other slots run, or else the newest one.
-    if (service.good === undefined) return service.slotReleases?.[0] ?? service
-    // Use the last release that has worked, unless a newer one has run on the service's data and may have upgraded that
-    // data.
-    return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
-  }
+  if (current === undefined || current.requested?.fallBack) return getSafestRelease(service)
   // If the task has taken over the slot but its process never started, the slot returns to its earlier release.
   const { rollout: { returnsTo, wasToldToRun } = {}, status } = current
   const hasNotStarted =

@@ -1,5 +1,5 @@
 import type { Service, Task } from '../../model/objects.js'
-import { isSwitchedOff } from '../../model/services/releases.js'
+import { isSwitchedOff, onlyNewestRelease } from '../../model/services/releases.js'
 import { isRunning, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { Patch } from '../../store/action.js'
 import { withEndedRun } from './cron-runs.js'
@@ -52,6 +52,5 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
  */
 export const forgetReleasesPatch: Patch<Service> = {
   wasStopped: true,
-  good: undefined,
-  slotReleases: undefined,
+  ...onlyNewestRelease,
 }

@@ -27,7 +27,7 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { findMountAt } from '../../model/volumes/service-data.js'
-import { listLiveReleases } from '../../model/services/releases.js'
+import { listLiveReleases, getReleases } from '../../model/services/releases.js'
 import { argv, commandLine, quoteCommand } from '../../model/text/shell.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { isRollback } from '../../model/services/update-state.js'
@@ -69,9 +69,9 @@ export function findDroppedDataProblems(view: View, services: readonly Service[]
       ({ serviceName: name, slot, target, subpath, isAbandoned }): Problem | readonly [] => {
         const service = findReplicaService(view, name)
         if (service === undefined || isAbandoned) return []
-        const { previousSpec = {} } = service
+        const { previous } = getReleases(service)
         const hostname = getCopyHostname(view, copy)
-        const before = findMountAt(previousSpec, target)
+        const before = findMountAt(previous?.spec ?? {}, target)
         // After a rollback, the previous spec is the one that the user has rejected.
         const hadIt =
           before !== undefined &&

@@ -26,7 +26,7 @@ import {
 } from '../policy/deployments.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
 import { listAccessRules } from '../../model/services/sites.js'
-import { hasNamedRelease } from '../releases/deployed.js'
+import { hasNamedRelease, findDeployedSpec, listDeployedSpecs } from '../releases/deployed.js'
 
 const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
@@ -210,16 +210,16 @@ function judgeAutoRollback(
 function matchesDeployment(view: View, deployment: Deployment): boolean {
   const services = view.services.by('stack', deployment.stack).filter(({ spec }) => !isOneOff(spec))
   return (
-    services.length === deployment.services.length &&
+    services.length === listDeployedSpecs(deployment).length &&
     services.every((service) => hasNamedRelease(view, deployment, service))
   )
 }
 
 /** Says in one sentence what harm a rollback of the stack may do. Automatic rollbacks avoid the same risks. */
 function findRollbackRisk(view: View, deployment: Attempted): string | undefined {
-  const { services: oldSpecs = [] } = findLastGoodDeployment(view, deployment) ?? {}
+  const good = findLastGoodDeployment(view, deployment)
   for (const service of listDeployedServices(view, deployment)) {
-    const old = oldSpecs.find(({ Name }) => Name === service.spec.Name)
+    const old = findDeployedSpec(good, service.spec.Name)
     if (old === undefined) continue
     if (findChangedFiles(view, service, old) !== undefined)
       return 'An old image would start on files that a new one has changed, and may destroy data.'
@@ -248,9 +248,13 @@ function suggestRollback(
   const good = findLastGoodDeployment(view, deployment)
   if (good === undefined || matchesDeployment(view, good)) return []
   // The command must name each volume that the old specs no longer mount.
-  const dropped = listDroppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
+  const dropped = listDroppedData({
+    ...stackChange(view, stack, listDeployedSpecs(good)),
+    prune: true,
+    leaveData: [],
+  })
   // A service that was rolled back automatically has already stopped mounting its new volumes, so add those too.
-  const left = deployment.services.flatMap((spec) => listReturningMounts(view, spec))
+  const left = listDeployedSpecs(deployment).flatMap((spec) => listReturningMounts(view, spec))
   const volumes = new Set([...dropped.map(({ name }) => name), ...left])
   const flags = [...volumes].map((name) => ({ '--leave-data': name }))
   // If the failed deployment was itself a rollback, name the target, because plain `skep rollback` would repeat it.

@@ -12,6 +12,7 @@ import { taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
 import { formatCount } from '../../model/text/units.js'
 import { isRollback } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import {
   isSettled,
@@ -226,8 +227,8 @@ function suggestUsualRemedies(
     case 'paused': {
       // Another rollback would return to the release that the user or Skep has rejected.
       if (isRollback(service) || service.updateStatus?.previousFails) return causes
-      const { previousSpec } = service
-      if (previousSpec && findChangedFiles(view, service, previousSpec) !== undefined)
+      const { previous } = getReleases(service)
+      if (previous && findChangedFiles(view, service, previous.spec) !== undefined)
         return [...causes, history]
       const undo = { text: 'Undo the update.', command: argv('docker service rollback', name) }
       return state.running < state.desired ? [undo, history] : [history, undo]

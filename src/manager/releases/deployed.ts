@@ -1,11 +1,35 @@
 // The releases that a stack's deployments have given its services (`Deployment.services`).
-import type { Deployment, Service } from '../../model/objects.js'
+import { isDeepStrictEqual } from 'node:util'
+import type { Deployment, Release, Service } from '../../model/objects.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
-import { normalizeSpec } from '../policy/deployments.js'
+import { isAttempted, listDeployments, normalizeSpec } from '../policy/deployments.js'
 import { isSameRelease } from '../policy/same-spec.js'
 
+/** Returns the specs that a deployment has given its stack's services. They name their networks, and hold no IDs. */
+export function listDeployedSpecs(
+  deployment: Pick<Deployment, 'services'> | undefined,
+): Deployment['services'] {
+  return deployment?.services ?? []
+}
+
+export function findDeployedSpec(
+  deployment: Deployment | undefined,
+  name: string,
+): Service['spec'] | undefined {
+  return listDeployedSpecs(deployment).find(({ Name }) => Name === name)
+}
+
+/** Whether a deployment has given a service exactly this spec, as opposed to a user's edit. */
+export function wasDeployed(view: View, spec: Service['spec']): boolean {
+  const named = normalizeSpec(view, spec)
+  return listDeployments(view, getStackName({ spec })).some(
+    (entry) => isAttempted(entry) && isDeepStrictEqual(findDeployedSpec(entry, spec.Name), named),
+  )
+}
+
 /** Whether the service still has the spec that the deployment gave it, apart from scaling and `--force`. */
-export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
-  const named = services.find(({ Name }) => Name === spec.Name)
+export function hasNamedRelease(view: View, deployment: Deployment, { spec }: Release): boolean {
+  const named = findDeployedSpec(deployment, spec.Name)
   return named !== undefined && isSameRelease(named, normalizeSpec(view, spec))
 }

@@ -9,6 +9,8 @@ import {
   isHeldBack,
   listLiveReleases,
   getRelease,
+  listEarlierEndpoints,
+  onlyNewestRelease,
 } from '../../model/services/releases.js'
 import { findPublishedRoute, listAccessRules } from '../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
@@ -45,7 +47,7 @@ export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean
   for (const service of tx.services.unsorted()) {
     if (isHeldBack(service) || !tx.visibility.includes(getStackName(service))) continue
     if (listEarlierReleases(service).some(({ spec }) => uses(spec)))
-      tx.update('services', service.id, { good: undefined, slotReleases: undefined })
+      tx.update('services', service.id, onlyNewestRelease)
   }
 }
 
@@ -61,10 +63,8 @@ export function listServicesNeeding(
 
 /** Returns the ports that stay open during an update, although only earlier releases publish them. */
 export function listKeptPorts(view: View, service: Service): readonly PortConfig[] {
-  const { endpoint, earlierEndpoints } = service
-  if (earlierEndpoints === undefined) return []
-  const earlierPorts = earlierEndpoints.flatMap(({ ports }) => ports)
-  const allPorts = [...(endpoint?.ports ?? []), ...earlierPorts]
+  const earlierPorts = listEarlierEndpoints(service).flatMap(({ ports }) => ports)
+  const allPorts = [...(service.endpoint?.ports ?? []), ...earlierPorts]
 
   const kept: PortConfig[] = []
   for (const port of earlierPorts) {
@@ -91,8 +91,8 @@ function bypassesAccessRules(service: Service, port: PortConfig): boolean {
   )
 }
 
-/** Returns the earlier release to which a port of `Service.earlierEndpoints` belongs. */
+/** Returns the earlier release to which a port of `listEarlierEndpoints` belongs. */
 export function findReleaseWithPort(service: Service, port: PortConfig): Release | undefined {
-  const endpoint = service.earlierEndpoints?.find(({ ports }) => ports.includes(port))
+  const endpoint = listEarlierEndpoints(service).find(({ ports }) => ports.includes(port))
   return listEarlierReleases(service).find(({ spec }) => isDeepStrictEqual(spec.EndpointSpec, endpoint?.spec))
 }

@@ -2,7 +2,7 @@
 // `revisionLimit`, so that a rollback can return to any of them.
 import { groupBy } from '../../env/group-by.js'
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
-import { listStoredSpecs } from '../../model/services/releases.js'
+import { listStoredSpecs, getReleases } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
 import { keepPublishOptions } from '../policy/publish-options.js'
@@ -26,13 +26,26 @@ export function findLastUndoneRevision(
   return listRevisions(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
 }
 
+/** Returns the specs of the service's stored releases, and of its revisions. */
+export function listKnownSpecs(view: View, service: Service): readonly WithName<ServiceSpec>[] {
+  return [...listStoredSpecs(service), ...listRevisions(view, service.id).map(({ spec }) => spec)]
+}
+
+/** Returns the specs that the service has had after its previous release, oldest first. The last is its current spec. */
+export function listSpecsSincePrevious(view: View, service: Service): readonly WithName<ServiceSpec>[] {
+  const { previous } = getReleases(service)
+  const revisions = listRevisions(view, service.id)
+  const start = revisions.findLastIndex(({ specVersion }) => specVersion === previous?.specVersion)
+  return [...revisions.slice(start + 1), service].map(({ spec }) => spec)
+}
+
 /** Returns the services' current specs, plus the specs that a single rollback of a service or a stack would restore. */
 export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
   const specs: WithName<ServiceSpec>[] = []
   for (const service of view.services.unsorted()) {
     specs.push(...listStoredSpecs(service))
-    // Scaling overwrites `previousSpec`, but users still expect to be able to return to the previous image.
+    // Scaling overwrites the previous release, but users still expect to be able to return to the previous image.
     const image = getImage(service.spec)
     const former = listRevisions(view, service.id).findLast(({ spec }) => getImage(spec) !== image)
     if (former !== undefined) specs.push(former.spec)
@@ -53,7 +66,7 @@ export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
 export function listRollbackTargets(view: View): readonly ServiceSpec[] {
   return [
     ...view.revisions.list().map(({ spec }) => spec),
-    ...view.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),
+    ...view.services.list().flatMap((service) => getReleases(service).previous?.spec ?? []),
     ...view.deployments.list().flatMap(({ services }) => services),
   ]
 }

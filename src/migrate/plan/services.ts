@@ -10,6 +10,7 @@ import type { Revision, Service, Task, TaskStatus } from '../../model/objects.js
 import { parseTaskState, TaskState } from '../../model/tasks/task-state.js'
 import { parseTime } from '../../model/text/time.js'
 import type { UpdateState } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
@@ -86,10 +87,11 @@ function convertUpdateStatus({
 
 /** Returns the previous spec as the service's first revision, so that `skep history` shows it. */
 export function importRevisions(service: NewObject<Service>): readonly NewObject<Revision>[] {
-  const { id: serviceId, previousSpec: spec, createdAtMs: setAtMs, updatedAtMs } = service
-  if (spec === undefined) return []
+  const { id: serviceId, createdAtMs: setAtMs, updatedAtMs } = service
+  const { previous } = getReleases(service)
+  if (previous === undefined) return []
   const meta = { id: `${serviceId}.1`, createdAtMs: updatedAtMs, updatedAtMs }
-  const specVersion = specVersions.previous
+  const { spec, specVersion } = previous
   return [{ ...meta, serviceId, number: 1, spec, specVersion, setAtMs, replacedBy: 'update' }]
 }
 

@@ -10,6 +10,7 @@ import {
 } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'
 import { isPaused } from '../../model/services/update-state.js'
+import { getReleases } from '../../model/services/releases.js'
 import type { ServiceResponse } from '../schema/types.js'
 import { stringifyExact } from './json.js'
 import { toMetaFields, omitEmpty, versionObject } from './meta.js'
@@ -52,7 +53,7 @@ function encode(service: Service): readonly [before: Buffer, after: Buffer] {
   const first = {
     ...toMetaFields(service),
     Spec: service.spec,
-    ...omitEmpty({ PreviousSpec: service.previousSpec }),
+    ...omitEmpty({ PreviousSpec: getReleases(service).previous?.spec }),
     Endpoint: toEndpoint(service.endpoint),
     ...omitEmpty({ UpdateStatus: update && toUpdateStatus(update) }),
   }

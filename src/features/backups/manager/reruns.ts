@@ -8,7 +8,7 @@ import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { isAwaited } from '../../../manager/policy/completion.js'
 import { createdClusterMs, type Service, type Task, type VolumeRestore } from '../../../model/objects.js'
 import { oneOffLabel, oneOffSpec } from '../../../model/services/one-off.js'
-import { getFallbackRelease } from '../../../model/services/releases.js'
+import { getFallbackRelease, getReleases } from '../../../model/services/releases.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import {
   hasCompleted,
@@ -121,7 +121,7 @@ function addRerunJob(tx: Tx, job: Service, newId: string, parts: readonly Contro
 /** Returns the release of a job's last successful task, or else its last good release. */
 function findWorkingRelease(view: View, job: Service): Pick<Service, 'spec' | 'registryAuth'> {
   const success = findNewestTask(view.tasks.by('service', job.id).filter(hasCompleted))
-  if (success === undefined) return job.good ?? job
+  if (success === undefined) return getReleases(job).good ?? job
   const spec = { ...job.spec, Labels: success.serviceAnnotations.labels, TaskTemplate: success.spec }
   return { ...success, spec }
 }

@@ -25,6 +25,7 @@ import {
   getTlsSecret,
   type UrlPrefix,
 } from '../../../model/services/sites.js'
+import { getReleases } from '../../../model/services/releases.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -78,9 +79,10 @@ export function listSitesWithSecret(view: View, name: string): readonly Service[
 
 /** Returns the site specs that a service's tasks may run, or to which its update may still roll back. */
 function siteSpecs(view: View, service: Service): readonly WithName<ServiceSpec>[] {
-  const { spec, previousSpec, slotReleases = [] } = service
-  const earlier = [previousSpec ?? [], slotReleases.map((release) => release.spec)]
-    .flat()
+  const { spec } = service
+  const { previous, held } = getReleases(service)
+  const earlier = [previous, ...held]
+    .flatMap((release) => release?.spec ?? [])
     .filter(({ Labels }) => isSite(Labels))
   return [
     ...(isSite(spec.Labels) ? [spec] : []),

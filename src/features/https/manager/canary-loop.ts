@@ -8,6 +8,7 @@ import type { Node, Service } from '../../../model/objects.js'
 import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
 import { servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'
+import { getReleases } from '../../../model/services/releases.js'
 import type { View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { unevenWeights } from '../uneven-weights.js'
@@ -83,7 +84,7 @@ export function createCanaryLoop(getCallee: CalleeOf): LoopFactory {
 }
 
 function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
-  const { id, spec, previousSpec = spec, previousSpecVersion = 0 } = service
+  const { id, spec } = service
   const getNode = (nodeId: string | undefined) => view.nodes.get(nodeId)
   const serving = view.tasks.by('service', id).filter(servesAsDesired)
   const routes = parseRoutes(spec.Labels)
@@ -93,7 +94,7 @@ function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
       parseRoutes(task.serviceAnnotations.labels).some((route) => hasRoute(routes, route)),
   )
   // Prefer the tasks of the previous spec as the baseline. Other old tasks may be canaries of an earlier bad release.
-  const previous = { spec: previousSpec, specVersion: previousSpecVersion }
+  const { previous = service } = getReleases(service)
   const proven = old.filter((task) => !isTaskDirty(previous, task, getNode(task.nodeId)))
   return {
     nowMs,

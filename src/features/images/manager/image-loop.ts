@@ -17,6 +17,7 @@ import {
 } from './plan.js'
 import { isBeingStored, startFirstStores } from './first-store.js'
 import { Sweeper } from './sweeper.js'
+import { listStoredSpecs } from '../../../model/services/releases.js'
 
 /** The concurrency limit per node. Two transfers at a time let a small image pass a large one. */
 const transferLimits: TransferLimits = { maxConcurrent: 2, waitPerTransferMs: 2000 }
@@ -212,8 +213,7 @@ function mayChangeUse(change: Change, hasCacheKeys: boolean): boolean {
   if (hasCacheKeys && change.before?.spec !== change.after?.spec) return true
   for (const object of [change.before, change.after]) {
     if (object === undefined) continue
-    if (usesLocalImage(object.spec.Labels)) return true
-    if ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels)) return true
+    if (listStoredSpecs(object).some(({ Labels }) => usesLocalImage(Labels))) return true
   }
   return false
 }

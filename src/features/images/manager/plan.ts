@@ -11,7 +11,8 @@ import {
   isDrained,
   listStorageNodes,
 } from '../../../manager/policy/local-images.js'
-import { listRecentSpecs } from '../../../manager/releases/revisions.js'
+import { listRecentSpecs, listKnownSpecs } from '../../../manager/releases/revisions.js'
+import { listDeployedSpecs } from '../../../manager/releases/deployed.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'
@@ -19,7 +20,7 @@ import { getLocalDigest, minStorageNodes } from '../../../model/images/local-ima
 import type { LocalImage, Node, Service } from '../../../model/objects.js'
 import { getPinnedImage, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
-import { listLiveReleases, listStoredSpecs } from '../../../model/services/releases.js'
+import { listLiveReleases } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/tasks/task-predicates.js'
@@ -59,13 +60,11 @@ export interface DesiredTransfer extends Pick<TransferRequest, 'image' | 'into'>
 }
 
 export function computeImageUse(view: View): ImageUse {
-  const currentSpecs = view.services
+  const serviceSpecs = view.services
     .unsorted()
-    .flatMap((service) => listStoredSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
-  const serviceSpecs = [...currentSpecs, ...view.revisions.unsorted()].filter(
-    ({ spec }) => getLocalDigest(spec) !== undefined,
-  )
-  const deployedSpecs = view.deployments.unsorted().flatMap(({ services }) => services)
+    .flatMap((service) => listKnownSpecs(view, service).map((spec) => ({ serviceId: service.id, spec })))
+    .filter(({ spec }) => getLocalDigest(spec) !== undefined)
+  const deployedSpecs = view.deployments.unsorted().flatMap((deployment) => listDeployedSpecs(deployment))
   const allSpecs = [...serviceSpecs.map(({ spec }) => spec), ...deployedSpecs]
   const built = new Set(listLocalDigests(allSpecs))
 

@@ -18,6 +18,7 @@ import type { View } from '../../../store/schema.js'
 import { listBuilders } from './plan.js'
 import { isBeingStored } from './first-store.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
+import { getReleases } from '../../../model/services/releases.js'
 
 /** Reports a service's built image if no live node has it. That is a problem even while the service has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
@@ -71,7 +72,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
 
 /** Warns if a service's built image has too few copies, or if the image for its rollback is lost. */
 export function findImageWarnings(view: View, service: Service): readonly Warning[] {
-  const { spec, previousSpec } = service
+  const { spec } = service
   const { Name: name } = spec
   const texts = new Set<string>()
   for (const used of listSpecsInUse(view, service)) {
@@ -79,7 +80,7 @@ export function findImageWarnings(view: View, service: Service): readonly Warnin
     const risk = image && describeRisk(view, image)
     if (risk !== undefined) texts.add(`the image ${getImageName(used)} of ${name} ${risk}`)
   }
-  const previous = getLocalDigest(previousSpec)
+  const previous = getLocalDigest(getReleases(service).previous?.spec)
   if (previous !== undefined && previous !== getLocalDigest(spec) && !isAvailable(view, previous))
     texts.add(`${name} cannot be rolled back: no live node has its previous image`)
   return Array.from(texts, (text) => ({ text, services: [name] }))

@@ -1,11 +1,10 @@
 // Computes what to store in a service when a user updates it or rolls it back.
 // A release is a version of the spec that tasks run. A change that replaces no task, such as scaling, keeps the
-// release. Docker stores only `previousSpec`. Skep also stores `good`, the last release that worked, and
-// `slotReleases`, the other releases that replicas still run. So two bad updates in a row still roll back to a version
-// that works.
+// release. Docker stores only the previous spec. Skep also stores the last release that worked, and the others that
+// replicas still run. So two bad updates in a row still roll back to a version that works.
 import { isDeepStrictEqual } from 'node:util'
-import type { Release, Service, Task } from '../../../model/objects.js'
-import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
+import type { Release, Service, Task, GoodRelease } from '../../../model/objects.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { hasFailed, isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback, isUpdating } from '../../../model/services/update-state.js'
@@ -17,61 +16,92 @@ import { listFillingTasks } from '../../orchestrator/slot.js'
 import { computeServiceState, listSlots } from '../../orchestrator/status/service-state.js'
 import {
   hasFaultPassed,
-  findSlotReleases,
   isUnfinished,
   findLastGoodRelease,
+  listHeldReleases,
 } from '../../orchestrator/update/good-release.js'
 import { hasChanged, findRunningDeployment } from '../../policy/deployments.js'
 import { findCurrentTask, getSlotRelease } from '../../policy/current-task.js'
 import { isSameRelease } from '../../policy/same-spec.js'
-import { isUnproven } from '../../../model/services/releases.js'
+import {
+  isUnproven,
+  type Releases,
+  getReleases,
+  onlyNewestRelease,
+  setReleases,
+} from '../../../model/services/releases.js'
 import { isUnstable } from '../../orchestrator/restart-policy.js'
 
-/** The release that a write gives a service. */
-type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
+type LiveReleases = Omit<Releases, 'previous'>
 
 /**
  * Returns the service's changes for an update. If the new spec keeps a release whose rollout is unfinished, that
  * rollout is not restarted.
  */
-export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
+export function updateTo(tx: Tx, service: Service, next: Release): Patch<Service> {
+  const isAmended = isSameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs)
+  if (isAmended) return amendUnfinishedRelease(tx, service, next)
   // A change of placement alone keeps the current update running, because the tasks that stay on their nodes have not
   // yet shown that their release works.
-  if (isUpdating(service) && !isRollingBack(tx, service) && changesOnlyPlacement(service.spec, next.spec))
-    return switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
-  if (isSameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
-    return amendUnfinishedRelease(tx, service, next)
-  return beginUpdate(tx, service, next)
+  const keepsUpdate =
+    isUpdating(service) && !isGoingBack(tx, service) && changesOnlyPlacement(service.spec, next.spec)
+  const good = findLastGoodRelease(tx, service, tx.clusterMs, !keepsUpdate)
+  const live = planLiveReleases(tx, service, next, good)
+  return {
+    ...setReleases({ ...live, previous: choosePrevious(tx, service, next, { ...live, good }) }),
+    ...(!keepsUpdate && { updateStatus: undefined }),
+    // The service returns to the good release, which has met its dependencies before.
+    ...(live.newest.specVersion === live.good?.specVersion && { waitsFor: undefined }),
+  }
 }
 
-function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
-  const { previousSpec, previousSpecVersion, previousRegistryAuth } = service
-  const good = findLastGoodRelease(tx, service, tx.clusterMs, true)
-  const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
-  // A rollback is in progress. Make its target the previous spec, so that a failure of this update does not bring back
-  // the release that is being rolled back.
-  if (!isSameRelease(next.spec, service.spec) && isRollingBack(tx, service))
-    return { ...patch, ...keepAsPrevious(service) }
-  // The current release is not known to work yet, so a rollback still goes to the one before it.
-  if (previousSpec !== undefined && isOnTrial(tx, service, next.spec)) {
-    const scaled = applyScaling(previousSpec, service, next)
-    return { ...patch, previousSpec: scaled, previousSpecVersion, previousRegistryAuth }
-  }
-  return patch
+/**
+ * Returns the releases that get tasks once `next` is the newest.
+ * @param good the last release that has worked.
+ */
+function planLiveReleases(
+  tx: Tx,
+  service: Service,
+  next: Release,
+  good: GoodRelease | undefined,
+): LiveReleases {
+  if (good === undefined || !isSameRelease(next.spec, good.spec))
+    return { newest: next, good, held: listHeldReleases(tx, service, good, next.specVersion) }
+  // The service already runs the good release, so it needs no other to return to.
+  if (good.specVersion === service.specVersion) return { newest: next, good: undefined, held: [] }
+  return { newest: { ...next, specVersion: good.specVersion }, good, held: [] }
+}
+
+/** Returns the release to which a rollback of an update goes. */
+function choosePrevious(tx: Tx, service: Service, next: Release, { good, held }: LiveReleases): Release {
+  const { previous } = getReleases(service)
+  const isNewRelease = !isSameRelease(next.spec, service.spec)
+  // A failure of this update must not bring back the release that is being rolled back.
+  if (isNewRelease && isGoingBack(tx, service)) return service
+  if (previous !== undefined && awaitsDeployment(tx, service, isNewRelease))
+    return applyScaling(previous, service, next)
+  if (good !== undefined) return good
+  // A failed release must not become the target, even if none has worked yet.
+  const hasFailedUpdate = isPaused(service) && !isRollback(service)
+  if (previous !== undefined && hasFailedUpdate) return previous
+  return held[0] ?? service
 }
 
 /**
  * Handles an update that keeps the current release while its rollout is unfinished. Such an update may scale the
  * service, change the registry login, or resume the rollout.
  */
-function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<Service> {
+function amendUnfinishedRelease(tx: Tx, service: Service, next: Release): Patch<Service> {
   const { spec } = next
   const good = findLastGoodRelease(tx, service, tx.clusterMs)
   const resumes = shouldResume(tx, service, spec)
+  let { previous } = getReleases(service)
+  // The rollback goes on as an update. If that fails, it must not return to the release that the user has undone.
+  if (previous !== undefined && resumes && isRollback(service)) previous = good ?? service
   let patch: Patch<Service> = {
     spec,
-    good: good && { ...good, spec: applyScaling(good.spec, service, next) },
-    previousSpec: service.previousSpec && applyScaling(service.previousSpec, service, next),
+    ...setReleases({ good: good && applyScaling(good, service, next) }),
+    ...(previous && setReleases({ previous: applyScaling(previous, service, next) })),
   }
   if (isPaused(service)) {
     const isScaling = !resumes && changesMode(service, next)
@@ -80,12 +110,9 @@ function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<
   }
   // A task that has yet to pull its image needs the new login.
   if (next.registryAuth !== service.registryAuth) {
-    const slotReleases = findSlotReleases(tx, service, good, next.specVersion)
-    patch = { ...patch, ...next, slotReleases, updateStatus: undefined }
+    const held = listHeldReleases(tx, service, good, next.specVersion)
+    patch = { ...patch, ...setReleases({ newest: next, held }), updateStatus: undefined }
   }
-  // The rollback goes on as an update. If that fails, it must not return to the release that the user has undone.
-  if (resumes && isRollback(service) && service.previousSpec !== undefined)
-    patch = { ...patch, ...keepAsPrevious(patch.good ?? { ...service, spec }) }
   if (resumes) patch = { ...patch, ...resumeUpdate(tx, service) }
   return patch
 }
@@ -96,18 +123,14 @@ function shouldResume(tx: Tx, service: Service, spec: ServiceSpec): boolean {
   return hasFaultPassed(tx, service, tx.clusterMs)
 }
 
-function changesMode(service: Service, next: Written): boolean {
+function changesMode(service: Service, next: Release): boolean {
   return !isSameValue(next.spec.Mode ?? {}, service.spec.Mode)
 }
 
-/** Gives an earlier spec the new number of replicas if the write scales the service, so that a rollback keeps it. */
-function applyScaling(
-  earlier: WithName<ServiceSpec>,
-  service: Service,
-  next: Written,
-): WithName<ServiceSpec> {
+/** Gives an earlier release the new number of replicas if the write scales the service, so that a rollback keeps it. */
+function applyScaling<T extends Release>(earlier: T, service: Service, next: Release): T {
   if (!changesMode(service, next)) return earlier
-  return { ...earlier, Mode: next.spec.Mode ?? {} }
+  return { ...earlier, spec: { ...earlier.spec, Mode: next.spec.Mode ?? {} } }
 }
 
 function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean {
@@ -117,7 +140,7 @@ function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean 
 }
 
 /** Whether the service, or its stack, is on its way back to an earlier release. */
-function isRollingBack(tx: Tx, service: Service): boolean {
+function isGoingBack(tx: Tx, service: Service): boolean {
   if (!isUpdating(service)) return false
   return isRollback(service) || findRunningDeployment(tx, getStackName(service))?.attempt.isRollback === true
 }
@@ -126,7 +149,7 @@ function isRollingBack(tx: Tx, service: Service): boolean {
  * Gives the last good release to the replicas that fail with a newer one, because a user who scales asks for a number
  * of working replicas. Leaves them alone if the newer release may have changed the service's data.
  */
-function replaceFailedReplicas(tx: Tx, service: Service, good: Service['good']): void {
+function replaceFailedReplicas(tx: Tx, service: Service, good: GoodRelease | undefined): void {
   if (good === undefined || good.versionOnData !== undefined || good.specVersion === service.specVersion)
     return
   for (const slot of listSlots(tx, service)) {
@@ -156,25 +179,24 @@ function planScaledFlag(tx: Tx, service: Service, isScaling: boolean): Patch<Ser
 
 /**
  * Whether the current release must not become the rollback target although its tasks are stable, because the stack
- * deployment that introduced it has not succeeded yet. If `next` is a new release, the current one counts as working,
+ * deployment that introduced it has not succeeded yet. If a new release replaces it, the current one counts as working,
  * unless the deployment has found that the service's site responds with errors.
  */
-function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
+function awaitsDeployment(tx: Tx, service: Service, isReplaced: boolean): boolean {
   const { spec } = service
   const deployment = findRunningDeployment(tx, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, spec.Name)) return false
   const { cause } = deployment.attempt
-  return isSameRelease(next, spec) || (cause?.kind === 'site' && cause.serviceName === spec.Name)
+  return !isReplaced || (cause?.kind === 'site' && cause.serviceName === spec.Name)
 }
 
 /** Returns the changes for a rollback that a user has asked for. As in Docker, a second one undoes it. */
-export function rollBackTo(tx: Tx, service: Service, next: Written, message: string): Patch<Service> {
-  let patch = switchTo(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
+export function rollBackTo(tx: Tx, service: Service, next: Release, message: string): Patch<Service> {
+  const live = planLiveReleases(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   // A second rollback undoes this one, unless another release is the last good one.
-  const hasOtherGoodRelease = patch.good !== undefined && patch.good.specVersion !== patch.specVersion
-  if (!hasOtherGoodRelease) patch = { ...patch, ...keepAsPrevious(service) }
+  const otherGood = live.good?.specVersion === live.newest.specVersion ? undefined : live.good
   return {
-    ...patch,
+    ...setReleases({ ...live, previous: otherGood ?? service }),
     updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
     // `depends_on` delays only stack deployments, so a rollback does not wait.
     waitsFor: undefined,
@@ -189,8 +211,7 @@ export function rollBackTo(tx: Tx, service: Service, next: Written, message: str
 export function keepComplete(tx: Tx, service: Service): boolean {
   if (!hasCompletedBefore(tx, service)) return false
   const settled = {
-    good: undefined,
-    slotReleases: undefined,
+    ...onlyNewestRelease,
     updateStatus: undefined,
     waitsFor: undefined,
     isStopped: undefined,
@@ -198,31 +219,6 @@ export function keepComplete(tx: Tx, service: Service): boolean {
   if (computeServiceState(tx, service, tx.clusterMs).state !== 'complete')
     tx.update('services', service.id, { ...settled, isComplete: true })
   return true
-}
-
-/**
- * Returns the changes that make `next` the service's release.
- * @param good the last release that has worked.
- */
-function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']): Patch<Service> {
-  if (good !== undefined && isSameRelease(next.spec, good.spec)) {
-    const patch = { ...next, slotReleases: undefined, ...keepAsPrevious(good) }
-    // The service already runs the good release, so it needs no other to return to.
-    if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
-    // The service returns to the good release, which has met its dependencies before.
-    return { ...patch, good, specVersion: good.specVersion, waitsFor: undefined }
-  }
-
-  const slotReleases = findSlotReleases(tx, service, good, next.specVersion)
-  const patch = { ...next, good, slotReleases }
-  // A failed release must not become the target of a rollback, even if none has worked yet.
-  const isFailedRelease = isPaused(service) && !isRollback(service)
-  if (good === undefined && isFailedRelease && service.previousSpec !== undefined) return patch
-  return { ...patch, ...keepAsPrevious(good ?? slotReleases?.[0] ?? service) }
-}
-
-function keepAsPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service> {
-  return { previousSpec: spec, previousSpecVersion: specVersion, previousRegistryAuth: registryAuth }
 }
 
 /**
@@ -241,8 +237,7 @@ function asksForRetry(before: ServiceSpec, after: ServiceSpec): boolean {
 
 /** Resumes a paused update, and retries its failed slots. @returns the service's changes. */
 export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
-  if (!isUnfinished(tx, service, tx.clusterMs))
-    return { good: undefined, slotReleases: undefined, updateStatus: undefined }
+  if (!isUnfinished(tx, service, tx.clusterMs)) return { ...onlyNewestRelease, updateStatus: undefined }
   for (const task of listSlots(tx, service).flatMap((tasks) => listFillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })

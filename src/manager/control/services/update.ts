@@ -51,6 +51,7 @@ import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, checkPortsStayLimited, validateServiceSpec } from './validate-spec.js'
 import { isPaused } from '../../../model/services/update-state.js'
 import { checkServiceVariables } from '../variables.js'
+import { getReleases, toRelease } from '../../../model/services/releases.js'
 import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
 type Args = WriteArgs<'updateService'>
@@ -179,7 +180,7 @@ export function rollbackService(
     const before = [{ spec: service.spec, isRemoved: false, data: listStoredData(tx, service) }]
     checkDataIsKept(tx, { before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
-    const next = { spec, specVersion, registryAuth: service.registryAuth }
+    const next = toRelease(spec, specVersion, service.registryAuth)
     const staysStopped = service.isStopped ?? hasStoppedContainers(tx, service)
     applySpec(tx, service, rollBackProtected(tx, service, next, message), 'rollback')
     const isComplete = keepComplete(tx, findService(tx, service.id))
@@ -201,17 +202,20 @@ function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: Revis
   const isForced = cause === 'update' && forcesUnscheduledJob(service, spec)
   const job = (isForced ? undefined : scheduleJob(spec, tx.nowMs, service)) ?? startNextIteration(tx, service)
   const isNewRelease = !isSameRelease(spec, service.spec)
-  const { previousSpecVersion } = { ...service, ...patch }
-  tx.update('services', service.id, {
+  const updated = tx.update('services', service.id, {
     ...patch,
     ...job,
     isStopped: undefined,
-    ...(previousSpecVersion !== service.previousSpecVersion && { wasStopped: undefined }),
-    ...(isNewRelease && isStoppedByUser(tx, service) && forgetReleasesPatch),
     ...((isNewRelease || isJob(service.spec)) && { isComplete: undefined }),
   })
+  if (isNewRelease && isStoppedByUser(tx, service)) tx.update('services', service.id, forgetReleasesPatch)
+  // `wasStopped` is about the previous release.
+  else if (updated.wasStopped && getPreviousVersion(updated) !== getPreviousVersion(service))
+    tx.update('services', service.id, { wasStopped: undefined })
   renameContainers(tx, findService(tx, service.id), service.spec)
 }
+
+const getPreviousVersion = (service: Service) => getReleases(service).previous?.specVersion
 
 /** Passes a new `skep.container-name` to the tasks that keep running, because their nodes resolve that name. */
 function renameContainers(tx: Tx, service: Service, before: ServiceSpec): void {
@@ -236,26 +240,24 @@ function renameContainers(tx: Tx, service: Service, before: ServiceSpec): void {
 function chooseRegistryAuth(service: Service, args: Args): string | undefined {
   if (args.registryAuth !== undefined && args.registryAuth !== '') return args.registryAuth
   if (args.registryAuthFrom === 'spec') return service.registryAuth
-  if (service.previousSpec === undefined) {
-    throw new SwarmError('Unknown', 'service does not have a previous spec')
-  }
-  return service.previousRegistryAuth
+  const { previous } = getReleases(service)
+  if (previous === undefined) throw new SwarmError('Unknown', 'service does not have a previous spec')
+  return previous.registryAuth
 }
 
 function planUpdate(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args: Args): Patch<Service> {
   const registryAuth = chooseRegistryAuth(service, args)
-  return updateTo(tx, service, { spec, specVersion: args.version, registryAuth })
+  return updateTo(tx, service, toRelease(spec, args.version, registryAuth))
 }
 
 /** Swaps the current spec and the previous spec. */
 function planRollback(tx: Tx, service: Service): Patch<Service> {
-  const spec = service.previousSpec
-  if (spec === undefined) {
+  const { previous } = getReleases(service)
+  if (previous === undefined) {
     throw clusterError('FailedPrecondition', `service ${service.id} does not have a previous spec`)
   }
-  checkCanReturn(tx, service, spec)
-  const { previousSpecVersion: specVersion = 0, previousRegistryAuth: registryAuth } = service
-  return rollBackProtected(tx, service, { spec, specVersion, registryAuth }, 'manually requested rollback')
+  checkCanReturn(tx, service, previous.spec)
+  return rollBackProtected(tx, service, previous, 'manually requested rollback')
 }
 
 /**

@@ -38,6 +38,7 @@ import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
 import { checkStackVariables } from '../variables.js'
 import { writeOrPreview } from '../dry-run.js'
+import { listDeployedSpecs } from '../../releases/deployed.js'
 
 type Args = WriteArgs<'deployStack'>
 
@@ -144,7 +145,7 @@ function findStoppedByUser(
   specs: readonly ServiceSpec[],
   lastGood: number | undefined,
 ): readonly string[] {
-  const deployed = listDeployments(tx, stack).findLast(isAttempted)?.services ?? []
+  const deployed = listDeployedSpecs(listDeployments(tx, stack).findLast(isAttempted))
   const resumed = listResumedServices(tx, stack, lastGood)
   const isOff = (service: Service) => {
     const { Name } = service.spec

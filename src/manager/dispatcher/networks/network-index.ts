@@ -23,6 +23,7 @@ import {
   buildServiceRow,
 } from './rows.js'
 import { TrackedTable } from './tracked-table.js'
+import { listEarlierEndpoints } from '../../../model/services/releases.js'
 
 /** How a commit affects the overlay network state that is sent to nodes. */
 export interface Effect {
@@ -205,7 +206,8 @@ export class NetworkIndex {
 
   /** @param earlier the service as it was before the commit, if the commit has changed it. */
   setService(id: string, service: Service | undefined, earlier = service): void {
-    if (service?.earlierEndpoints === undefined) this.#withEarlierEndpoints.delete(id)
+    if (service === undefined || listEarlierEndpoints(service).length === 0)
+      this.#withEarlierEndpoints.delete(id)
     else this.#withEarlierEndpoints.add(id)
     const before = this.#networksOf.get(id) ?? []
     const now = (service && this.#tryKey(id, () => [...networksOfService(service)])) ?? []

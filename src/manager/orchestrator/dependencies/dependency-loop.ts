@@ -11,7 +11,7 @@ import { findOpenDeployment, type Attempted } from '../../policy/deployments.js'
 import { isSettled, computeServiceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 import { findStage, hasReached, hasStarted } from '../status/stage.js'
-import { hasNamedRelease } from '../../releases/deployed.js'
+import { hasNamedRelease, findDeployedSpec } from '../../releases/deployed.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
@@ -122,7 +122,7 @@ export function mayWaitForever(view: View, service: Service, nowMs: number): boo
  * rolled back, removed or scaled to zero must not let its dependents start.
  */
 function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
-  const named = deployment.services.find(({ Name }) => Name === dependsOn)
+  const named = findDeployedSpec(deployment, dependsOn)
   if (named === undefined || !required) return false
   const [other] = view.services.by('name', dependsOn.toLowerCase())
   if (other === undefined || !hasNamedRelease(view, deployment, other)) return true

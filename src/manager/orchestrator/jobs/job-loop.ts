@@ -1,6 +1,11 @@
 import { isLostNode } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { getFallbackRelease, runsNoTasks } from '../../../model/services/releases.js'
+import {
+  getFallbackRelease,
+  runsNoTasks,
+  isBetweenReleases,
+  onlyNewestRelease,
+} from '../../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { hasFailed, isActiveTask, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -105,10 +110,10 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
     const plan = planJob(view)
     if (plan.isPartial) unfilled.add(id)
     else unfilled.delete(id)
-    // While a cron job's new spec waits for its dependencies, runs still use the last spec that has worked
-    // (`Service.good`). Otherwise, a job needs no earlier spec.
+    // While a cron job's new spec waits for its dependencies, runs still use the last spec that has worked.
+    // Otherwise, a job needs no earlier spec.
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined
-    if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
+    if (isBetweenReleases(service) && !keepsGood) tx.update('services', id, onlyNewestRelease)
     const release = keepsGood ? (getFallbackRelease(service) ?? service) : service
     const write = new TaskWriter(env, tx)
     const writeSlot = ({ slotId, promote, shutdown = [], create }: JobSlot) => {

@@ -14,6 +14,7 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { hasFailures, isPaused } from '../../../model/services/update-state.js'
+import { getReleases } from '../../../model/services/releases.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'
@@ -53,8 +54,9 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
  * Whether the write that changed the spec also added this slot by scaling up, and the slot still has its first task.
  * Such a slot has replaced no running task, so it does not count as down.
  */
-export function isAddedWithRelease({ good, specVersion }: Service, tasks: readonly Task[]): boolean {
-  const { Replicas = Infinity } = good?.spec.Mode?.Replicated ?? {}
+export function isAddedWithRelease(service: Service, tasks: readonly Task[]): boolean {
+  const { specVersion } = service
+  const { Replicas = Infinity } = getReleases(service).good?.spec.Mode?.Replicated ?? {}
   const isFirst = (task: Task) =>
     isActiveTask(task) && (task.restart ?? task.rollout?.predecessor) === undefined
   return tasks.every((task) => task.slot > Replicas && task.specVersion === specVersion && isFirst(task))

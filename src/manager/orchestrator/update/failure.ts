@@ -2,48 +2,39 @@
 // release is one version of the service's spec.
 import type { DeploymentCause } from '../../../model/stacks/deployment.js'
 import { fieldGroup } from '../../../model/field-group.js'
-import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
-import { isSwitchedOff } from '../../../model/services/releases.js'
-import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
+import type { Release, Service, Task, UpdateStatus } from '../../../model/objects.js'
+import { isSwitchedOff, getReleases, undoRelease } from '../../../model/services/releases.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
-import { isPaused, isRollback, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
+import { isRollback, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { mustComplete } from '../../policy/completion.js'
-import { findOpenDeployment, findLastGoodDeployment, answersFor } from '../../policy/deployments.js'
+import { findOpenDeployment, findLastGoodDeployment } from '../../policy/deployments.js'
 import { keepRevision } from '../../releases/revisions.js'
-import { hasNamedRelease } from '../../releases/deployed.js'
+import { hasNamedRelease, findDeployedSpec } from '../../releases/deployed.js'
+import { getReleaseState } from '../../releases/states.js'
 import { hasCompletedBefore } from '../completion.js'
 import { updateRules } from '../spec.js'
 import { withLaterEdits } from './later-edits.js'
 import { findIsolationObstacle, findSidecarObstacle, withoutClosedPorts } from './rollback-reach.js'
 import { rollForwardAfterFailure } from './roll-forward.js'
 import { findObstacleToSpec, findProtectionObstacle, withCommonAccessRules } from './rollback-spec.js'
-import { findSlotReleases } from './good-release.js'
+import { listHeldReleases } from './good-release.js'
 import { findTaskCause } from '../status/cause.js'
 import { isLeftBehind } from '../status/stage.js'
 import { listSlots } from '../status/service-state.js'
 import { findNewestTask } from '../../../model/tasks/task-predicates.js'
 
-/**
- * Whether the service's newest release is still on trial, so that a task's failure counts as a failure of the update.
- */
-export function isOnTrial(view: View, service: Service): boolean {
-  if (isUpdating(service)) return true
-  // The update has completed, so the release is good. From now on, its tasks are only restarted.
-  if (service.updateStatus !== undefined && !isPaused(service)) return false
-  // The service had no task to replace, or the failure of another service has paused its update.
-  const deployment = findOpenDeployment(view, getStackName(service))
-  if (deployment === undefined || !answersFor(deployment, service.spec.Name)) return false
-  if (deployment.attempt.state !== 'running' && !isPaused(service)) return false
-  return mayRollBack(view, service)
+/** Whether a failed slot counts against the newest release. Outside of an update, that only serves to roll it back. */
+export function countsFailures(view: View, service: Service): boolean {
+  return getReleaseState(view, service) === 'trial' && (isUpdating(service) || mayRollBack(view, service))
 }
 
 /** Whether a failure now would roll the service back. False if its update has already failed. */
 export function mayRollBack(view: View, service: Service): boolean {
-  if (isRollback(service) || service.isStopped || service.updateStatus?.cause !== undefined) return false
-  return service.previousSpec !== undefined && rollsBack(view, service)
+  if (isRollback(service) || service.isStopped || getReleaseState(view, service) === 'failed') return false
+  return getReleases(service).previous !== undefined && rollsBack(view, service)
 }
 
 /**
@@ -112,19 +103,24 @@ export function planFailure(
     return pause(service, texts, { state: 'rollback_paused', noun, cause: firstCause })
   }
 
-  const { previousSpec } = service
-  if (previousSpec === undefined || !rollsBack(view, service))
+  const { previous } = getReleases(service)
+  if (previous === undefined || !rollsBack(view, service))
     return pause(service, texts, { state: 'paused', cause })
 
-  const previous = withoutClosedPorts(service.spec, withLaterEdits(view, service, previousSpec))
-  const obstacle = findObstacleToRollback(view, service, previous)
+  const edited = withoutClosedPorts(service.spec, withLaterEdits(view, service, previous.spec))
+  const obstacle = findObstacleToRollback(view, service, edited)
   if (obstacle !== undefined) {
     const ending = `; not rolled back, because ${obstacle}`
     return pause(service, texts, { state: 'paused', cause: { ...cause, text: cause.text + ending }, ending })
   }
   const { reason, rollbackReason } = texts
   const why = { cause, message: `update rolled back ${reason}`, ...fieldGroup({ rollbackReason }) }
-  return rollback(view, service, withCommonAccessRules(view, service.spec, previous), why)
+  const spec = withCommonAccessRules(view, service.spec, edited)
+  // A spec that keeps later edits or access rules is a new release. Adding 1 is safe: the next update's version is a
+  // later Raft log index, so the two cannot collide.
+  const target =
+    spec === previous.spec ? previous : { ...previous, spec, specVersion: service.specVersion + 1 }
+  return rollback(view, service, target, why)
 }
 
 interface Pause {
@@ -157,9 +153,8 @@ function rollsBack(view: View, service: Service): boolean {
   if (service.compose?.rollsBack !== true || mustComplete(view, service)) return false
   const deployment = findOpenDeployment(view, getStackName(service))
   if (deployment === undefined || !hasNamedRelease(view, deployment, service)) return false
-  if (service.good !== undefined) return true
-  const goodSpecs = findLastGoodDeployment(view, deployment)?.services ?? []
-  return goodSpecs.some(({ Name }) => Name === service.spec.Name)
+  if (getReleases(service).good !== undefined) return true
+  return findDeployedSpec(findLastGoodDeployment(view, deployment), service.spec.Name) !== undefined
 }
 
 /** Explains why an automatic rollback to `previous` would do harm or cannot work. Undefined if it is safe. */
@@ -176,33 +171,23 @@ function findObstacleToRollback(view: View, service: Service, previous: Service[
   )
 }
 
-/** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
 function rollback(
   view: View,
   service: Service,
-  spec: WithName<ServiceSpec>,
+  target: Release,
   why: Pick<UpdateStatus, 'message' | 'rollbackReason' | 'cause'>,
 ): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
-  // If `spec` differs from `previousSpec`, because it keeps later edits or access rules, it needs a new version. Adding
-  // 1 is safe: the next update's version is a later Raft log index, so the two cannot collide.
-  let specVersion = service.specVersion + 1
-  if (spec === service.previousSpec) specVersion = service.previousSpecVersion ?? service.specVersion
+  const { good, held } = getReleases(service)
+  // The target may never have worked. Each slot then keeps the release that it runs, until its candidate is prepared.
+  const slotsKeepReleases = good === undefined && !service.wasStopped
+  const stillHeld = slotsKeepReleases ? listHeldReleases(view, service, good, target.specVersion) : held
   // If the failed update started a stopped service, stop the service again.
-  const stopsAgain = service.wasStopped && !isSwitchedOff({ spec })
+  const stopsAgain = service.wasStopped && !isSwitchedOff(target)
   return {
-    spec,
-    specVersion,
-    registryAuth: service.previousRegistryAuth,
+    ...undoRelease(service, target, stillHeld),
     ...(stopsAgain && { isStopped: true, outage: undefined }),
-    // No release has worked, so each slot keeps the one that it runs until its candidate is prepared.
-    ...(service.good === undefined &&
-      !service.wasStopped && { slotReleases: findSlotReleases(view, service, undefined, specVersion) }),
     wasStopped: undefined,
-    previousSpec: undefined,
-    previousSpecVersion: undefined,
-    // Keep the failed release's registry credentials, in case `roll-forward.ts` restores that release.
-    previousRegistryAuth: service.registryAuth,
     updateStatus: {
       state: 'rollback_started',
       ...fieldGroup({ startedAtMs }),

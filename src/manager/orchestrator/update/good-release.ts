@@ -1,6 +1,6 @@
 // A release is one version of a service's spec. During an update, slots (replicas) that are not updated yet restart
-// with their old release, so the service must store it. This file decides which releases to store: `Service.good` is
-// the last one that has worked, and `Service.slotReleases` holds any others that slots still run.
+// with their old release, so the service must store it. This file reads from the tasks which release is the
+// last good one, and which others still hold a slot.
 import { groupBy } from '../../../env/group-by.js'
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { GoodRelease, Release, Service, Task } from '../../../model/objects.js'
@@ -10,6 +10,9 @@ import {
   listLiveReleases,
   getRelease,
   runsNoTasks,
+  copyRelease,
+  getReleases,
+  setReleases,
 } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import { listDataTargets } from '../../../model/volumes/service-data.js'
@@ -36,8 +39,8 @@ import { listSlots } from '../status/service-state.js'
 import { isHealthy } from '../status/stage.js'
 
 /**
- * Returns the last release of a service that has worked. A write that replaces the spec stores the result as
- * `Service.good`, so that old slots can restart with that release, and a rollback can return to it.
+ * Returns the last release of a service that has worked. A write that replaces the spec stores the result,
+ * so that old slots can restart with that release, and a rollback can return to it.
  * @param nowMs cluster time.
  * @param isSuperseded whether the caller is storing a newer release. A running update without failures then counts as
  *   having worked once its tasks serve, without the full monitor period.
@@ -48,8 +51,8 @@ export function findLastGoodRelease(
   nowMs: number,
   isSuperseded = false,
 ): GoodRelease | undefined {
-  const { good } = service
-  const current = { ...toStoredRelease(service), untilMs: nowMs }
+  const { good } = getReleases(service)
+  const current = { ...copyRelease(service), untilMs: nowMs }
   // A cron job's release is good once its dependencies are met.
   if (service.cron !== undefined) return service.waitsFor === undefined ? current : good
   // Each update of a job asks for a new run, so the old release is never needed.
@@ -68,7 +71,7 @@ function hasReleaseWorked(view: View, service: Service, nowMs: number, isSuperse
   const skipsMonitor = isSuperseded && isUpdating(service) && !hasFailures(service)
   if (isUnfinished(view, service, nowMs, skipsMonitor)) {
     // The update is unfinished, so the spec is known to work only if the update is a rollback to the good release.
-    return service.good?.specVersion === service.specVersion
+    return getReleases(service).good?.specVersion === service.specVersion
   }
   return view.tasks.by('service', service.id).some((task) => showsSuccess(view, service, task, nowMs))
 }
@@ -84,7 +87,7 @@ export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Tas
   const haveRun = tasks.filter(({ status }) => status.state >= TaskState.Running)
   const versionOnData = findNewestOnData(service, haveRun)?.specVersion
   if (versionOnData === undefined || versionOnData === good.versionOnData) return service
-  return tx.update('services', service.id, { good: { ...good, versionOnData } })
+  return tx.update('services', service.id, setReleases({ good: { ...good, versionOnData } }))
 }
 
 /**
@@ -92,7 +95,7 @@ export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Tas
  * have upgraded the data, so that the good release can no longer read it.
  */
 function findNewestOnData(service: Service, tasks: readonly Task[]): Release | undefined {
-  const versions = new Set([service.good?.versionOnData])
+  const versions = new Set([getReleases(service).good?.versionOnData])
   for (const task of tasks) {
     if (isUnproven(service, task) && mayHaveWrittenData(service, task)) versions.add(task.specVersion)
   }
@@ -107,22 +110,22 @@ function mayHaveWrittenData(service: Service, task: Task): boolean {
 }
 
 /**
- * Returns `Service.slotReleases` for a write that replaces the service's spec. These are the releases, besides the good
+ * Returns `Releases.held` for a write that replaces the service's spec. These are the releases, besides the good
  * one and the new one, that some slot runs and would restart with.
  * @param good the write's `findLastGoodRelease`.
  * @param nextVersion the write's `specVersion`.
  */
-export function findSlotReleases(
+export function listHeldReleases(
   view: View,
   service: Service,
   good: GoodRelease | undefined,
   nextVersion: number,
-): Service['slotReleases'] {
-  if (isJob(service.spec) || good?.specVersion === service.specVersion) return undefined
+): readonly Release[] {
+  if (isJob(service.spec) || good?.specVersion === service.specVersion) return []
   const tasks = view.tasks.by('service', service.id)
   // Without a good release, keep none if the service is stopped, because its old release must not start again by
   // itself. Also keep none if no task ever had a node, because that release's dependencies may still be unmet.
-  if (good === undefined && (runsNoTasks(service) || !tasks.some(isAssigned))) return undefined
+  if (good === undefined && (runsNoTasks(service) || !tasks.some(isAssigned))) return []
 
   const neededVersions = new Set([good?.versionOnData])
   for (const slotTasks of groupBy(tasks, slotKey).values()) {
@@ -133,17 +136,11 @@ export function findSlotReleases(
     if (isActiveTask(current)) neededVersions.add(current.specVersion)
     if (current.status.state < TaskState.Running) neededVersions.add(current.rollout?.returnsTo)
   }
-  // The service stores the good release in `good`, and the new one in `spec`.
+  // These two have roles of their own.
   neededVersions.delete(good?.specVersion)
   neededVersions.delete(nextVersion)
 
-  const releases = listLiveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
-  return releases.length === 0 ? undefined : releases.map(toStoredRelease)
-}
-
-/** Copies only the fields of a release, because the argument may be a whole service. */
-function toStoredRelease({ spec, specVersion, registryAuth }: Release): Release {
-  return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }) }
+  return listLiveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
 }
 
 /**
@@ -154,8 +151,7 @@ function toStoredRelease({ spec, specVersion, registryAuth }: Release): Release 
  */
 export function isUnfinished(view: View, service: Service, nowMs: number, skipsMonitor = false): boolean {
   if (isJob(service.spec)) return false
-  const isBetweenReleases = getFallbackRelease(service) !== undefined || hasUnfinishedUpdate(view, service)
-  if (!isBetweenReleases) return false
+  if (getFallbackRelease(service) === undefined && !hasUnfinishedUpdate(view, service)) return false
   if (lacksVerdict(service)) return true
 
   const tasks = listSlots(view, service).flatMap((slot) => listFillingTasks(service, slot))

@@ -10,10 +10,9 @@ import { parseNetworkLabels, publishAddrLabel } from '../../../model/networks/ne
 import type { Service } from '../../../model/objects.js'
 import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
 import { canonicalize, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
-import { getStackName } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
-import { listDeployments, normalizeSpec } from '../../policy/deployments.js'
-import { listRevisions } from '../../releases/revisions.js'
+import { listSpecsSincePrevious } from '../../releases/revisions.js'
+import { wasDeployed } from '../../releases/deployed.js'
 
 type Spec = Service['spec']
 type Labels = Readonly<Record<string, string>>
@@ -32,9 +31,7 @@ interface Edit<T> {
  * @returns the same object if there are no such edits.
  */
 export function withLaterEdits(view: View, service: Service, previous: Spec): Spec {
-  const revisions = listRevisions(view, service.id)
-  const start = revisions.findLastIndex(({ specVersion }) => specVersion === service.previousSpecVersion)
-  const later = [...revisions.slice(start + 1), service].map(({ spec }) => spec)
+  const later = listSpecsSincePrevious(view, service)
   let target = previous
   for (const [index, after] of later.entries()) {
     const before = later[index - 1]
@@ -46,14 +43,6 @@ export function withLaterEdits(view: View, service: Service, previous: Spec): Sp
 
 function hasSameImage(a: Spec, b: Spec): boolean {
   return a.TaskTemplate?.ContainerSpec?.Image === b.TaskTemplate?.ContainerSpec?.Image
-}
-
-function wasDeployed(view: View, spec: Spec): boolean {
-  const named = normalizeSpec(view, spec)
-  return listDeployments(view, getStackName({ spec })).some(
-    ({ attempt, services }) =>
-      attempt !== undefined && services.some((other) => isDeepStrictEqual(other, named)),
-  )
 }
 
 function applyEdit(edit: Edit<Spec>): Spec {

@@ -6,11 +6,13 @@ import type { Release, Service } from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { isRollingBack } from '../../../model/services/update-state.js'
+import { copyRelease, getReleases, setReleases } from '../../../model/services/releases.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { findOpenDeployment } from '../../policy/deployments.js'
-import { keepRevision, listRevisions } from '../../releases/revisions.js'
+import { keepRevision } from '../../releases/revisions.js'
 import { hasNamedRelease } from '../../releases/deployed.js'
+import { listReleases } from '../../releases/states.js'
 import { listSlots } from '../status/service-state.js'
 import { findObstacleToSpec } from './rollback-spec.js'
 import { findCurrentTask } from '../../policy/current-task.js'
@@ -35,7 +37,7 @@ export function rollForwardAfterFailure(tx: Tx, service: Service): boolean {
 export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
   const undone = findUndoneRelease(tx, service)
   if (undone === undefined) return service
-  const failed = { ...service, ...undone }
+  const failed = { ...service, spec: undone.spec }
   if (undone.spec.UpdateConfig?.FailureAction === 'rollback') return service
   const changed = findChangedFiles(tx, failed, service.spec)
   if (changed === undefined) return service
@@ -45,15 +47,14 @@ export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
 /** Returns the release that an unfinished automatic rollback replaces, unless a user has changed the service since. */
 function findUndoneRelease(view: View, service: Service): Release | undefined {
   if (!isRollingBack(service)) return undefined
-  const last = listRevisions(view, service.id).at(-1)
+  const undone = listReleases(view, service)
+    .slice(1)
+    .find(({ state }) => state === 'failed')
   const deployment = findOpenDeployment(view, getStackName(service))
-  if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined
-  const { spec, specVersion } = last
+  if (undone === undefined || deployment === undefined) return undefined
   // An update by one of Docker's clients pauses, as in Docker.
-  if (!hasNamedRelease(view, deployment, { ...service, spec })) return undefined
-  if (findObstacleToSpec(view, service, spec) !== undefined) return undefined
-  const registryAuth = service.previousRegistryAuth
-  return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }) }
+  if (!hasNamedRelease(view, deployment, undone)) return undefined
+  return findObstacleToSpec(view, service, undone.spec) === undefined ? undone : undefined
 }
 
 /**
@@ -68,7 +69,7 @@ function rollForward(
   why: string,
   previousFails: boolean,
 ): Service {
-  const { id, spec, specVersion, registryAuth, updateStatus } = service
+  const { id, updateStatus } = service
   for (const tasks of listSlots(tx, service)) {
     const current = findCurrentTask(tasks)
     if (current === undefined || !isLive(current) || isServing(current)) continue
@@ -78,18 +79,17 @@ function rollForward(
   }
   const { cause, startedAtMs } = updateStatus ?? {}
   const untilMs =
-    service.good?.untilMs ??
+    getReleases(service).good?.untilMs ??
     findOpenDeployment(tx, getStackName(service))?.attempt.startedAtMs ??
     tx.clusterMs
   keepRevision(tx, service, 'failure')
   return tx.update('services', id, {
-    ...undone,
-    registryAuth: undone.registryAuth,
-    good: { spec, specVersion, untilMs, ...fieldGroup({ registryAuth }) },
-    slotReleases: undefined,
-    previousSpec: spec,
-    previousSpecVersion: specVersion,
-    previousRegistryAuth: registryAuth,
+    ...setReleases({
+      newest: undone,
+      good: { ...copyRelease(service), untilMs },
+      held: [],
+      previous: service,
+    }),
     updateStatus: {
       state: 'paused',
       message: `update paused because the new release failed; ${why}`,

@@ -17,7 +17,7 @@ import {
   runsAsDesired,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
+import { isRollingBack } from '../../../model/services/update-state.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsCompletedRun, inheritRestartState } from '../restart-policy.js'
 import {
