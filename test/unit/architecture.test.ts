@@ -3,6 +3,7 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
+import { getReleases } from '../../src/model/services/releases.js'
 
 /**
  * The layers of ARCHITECTURE.md, lowest first. A unit is a directory below `src`, without the directories that are
@@ -204,6 +205,49 @@ test('the name of an exported type or class has one meaning', () => {
     names.filter((name, at) => names.indexOf(name) < at),
     // As in swarmkit, `Node` is both the running node and its object in the store.
     ['Node'],
+  )
+})
+
+test('only the module for releases knows where they are stored', () => {
+  const fields = [
+    /\b(slotReleases|previousSpec(Version)?|previousRegistryAuth|earlierEndpoints)\b/,
+    /(?<!getReleases\(\w+\)|live|\.\.)\.good\b|\{[\w, ]*\bgood\b[\w, ]*\}(: Service\b| = service\b)/,
+    /\b(view|tx)\.revisions\b|\btx\.\w+\('revisions'/,
+    /(\b(deployment|good|lastGood)|(Deployment|Attempted)(\(.*)?\))\??\.services\b/,
+    /\{ services\b[^}]*\}(: (Deployment|Attempted)\b| = (deployment$|find\w*Deployment))/m,
+  ]
+  const mayKnow = [
+    'model/services/releases.ts',
+    'manager/releases',
+    // These define or convert the stored format, of Skep or of Docker.
+    'model/objects',
+    'model/old-formats',
+    'migrate/docker-state',
+    'migrate/plan/services.ts',
+    // These store a stack's history, and hide the tables of other stacks from a deployer.
+    'manager/control/stack-history.ts',
+    'manager/access/restricted-view.ts',
+  ]
+  const found = files
+    .filter((file) => !mayKnow.some((path) => isIn(path, relative(src, file))))
+    .filter((file) => fields.some((field) => field.test(readFileSync(file, 'utf8'))))
+  assert.deepEqual(found, [])
+})
+
+test('the functions about releases, updates and deployments have distinct names', () => {
+  const isOfSubject =
+    /^(model\/services|manager\/(releases|policy|orchestrator|deployments|control\/services))\//
+  const names = files
+    .filter((file) => isOfSubject.test(relative(src, file)))
+    .flatMap(
+      (file) =>
+        readFileSync(file, 'utf8').match(
+          /(?<=^(?:export )?(?:function|const) )[a-z]+[A-Z]\w*(?=[(<]| = \()/gm,
+        ) ?? [],
+    )
+  assert.deepEqual(
+    names.filter((name, at) => names.indexOf(name) < at),
+    [],
   )
 })
 

@@ -38,7 +38,7 @@ export function planStopAgain(view: View, stack: string): readonly Service[] {
   const services = listDeployedServices(view, deployment)
   const starting = services.filter((service) => {
     const { Name } = service.spec
-    return Name !== cause?.serviceName && hasChanged(deployment, Name) && isStarting(view, service)
+    return Name !== cause?.serviceName && hasChanged(deployment, Name) && isOnFirstStart(view, service)
   })
   const neededIds = [...starting, ...listRelatedServices(view, starting, 'dependencies')].map(({ id }) => id)
   return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !neededIds.includes(id))
@@ -60,7 +60,7 @@ function hasFailedRelease(view: View, deployment: Attempted): boolean {
 }
 
 /** Whether a task of the service is on its first start, or is a migration that is still running. */
-function isStarting(view: View, service: Service): boolean {
+function isOnFirstStart(view: View, service: Service): boolean {
   if (service.isStopped) return false
   return view.tasks.by('service', service.id).some((task) => {
     if (!isActiveTask(task) || !isAssigned(task) || task.restart?.quickFailures) return false

@@ -67,7 +67,7 @@ export function storesImages(node: Node): boolean {
   return node.witness !== true
 }
 
-export function isDrained({ spec }: Node): boolean {
+export function isDrainedNode({ spec }: Node): boolean {
   return spec.Availability === 'drain'
 }
 

@@ -8,7 +8,7 @@ import {
   findAwaitedDigest,
   findAwaitedImage,
   listImagesToSave,
-  isDrained,
+  isDrainedNode,
   listStorageNodes,
 } from '../../../manager/policy/local-images.js'
 import { listRecentSpecs, listKnownSpecs } from '../../../manager/releases/revisions.js'
@@ -201,7 +201,7 @@ export function planTransfers(
     // A node that is reconnecting still counts as a storage node.
     const storageNodes = listStorageNodes(view, image).filter(({ status }) => status.state !== 'down')
     // A drained node may be about to leave, so its copy counts only if no other node can take one.
-    const staying = storageNodes.filter((node) => !isDrained(node))
+    const staying = storageNodes.filter((node) => !isDrainedNode(node))
     if (staying.length >= minStorageNodes) return undefined
     const hasSource = storageNodes.some(acceptsImageCalls)
     if (!hasSource) return undefined
@@ -209,7 +209,7 @@ export function planTransfers(
 
     const allowsDrained = storageNodes.length < minStorageNodes
     const candidates = nodes
-      .filter((node) => allowsDrained || !isDrained(node))
+      .filter((node) => allowsDrained || !isDrainedNode(node))
       .filter((node) => listAllowedImages(view, use, node).has(digest))
     const transferTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
     const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) =>
@@ -288,7 +288,7 @@ function chooseStorageNode(
     ({ diskPressure }) => Number(diskPressure !== undefined),
     ({ id }) => Number(slow.has(id)),
     ({ id }) => countFailures(id),
-    (node) => Number(isDrained(node)),
+    (node) => Number(isDrainedNode(node)),
     ({ id }) => -(imageCounts.get(id) ?? 0),
     ({ role }) => Number(role !== 'manager'),
   ]

@@ -9,7 +9,7 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { listSpecsInUse } from '../../../manager/releases/in-use.js'
 import {
   describeTransfer,
-  isDrained,
+  isDrainedNode,
   storesImages,
   listStorageNodes,
 } from '../../../manager/policy/local-images.js'
@@ -90,11 +90,11 @@ function describeRisk(view: View, image: LocalImage): string | undefined {
   const live = listStorageNodes(view, image).filter(isLive)
   const [only] = live
   if (only === undefined) return undefined
-  const isLeaving = live.length >= minStorageNodes && live.every(isDrained)
+  const isLeaving = live.length >= minStorageNodes && live.every(isDrainedNode)
   if (live.length >= minStorageNodes && !isLeaving) return undefined
   const others = view.nodes
     .list()
-    .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrained(node)))
+    .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrainedNode(node)))
   // A swarm of one node has one copy of everything.
   if (others.length === 0) return undefined
   const next = others.find((node) => describeTransfer(image, node.id) !== '')

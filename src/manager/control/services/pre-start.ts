@@ -20,7 +20,8 @@ export function needsPreStart(view: View, service: Service): boolean {
   if (jobs.length === 0) return false
   if (service.isStopped) return true
   if (view.tasks.by('service', service.id).some(runsAsDesired)) return false
-  const hasFailed = (job: Service) => hasEnded(view, job) && !listSlots(view, job).flat().some(hasCompleted)
+  const hasFailed = (job: Service) =>
+    hasJobEnded(view, job) && !listSlots(view, job).flat().some(hasCompleted)
   return planRetry(view, service).length > 0 || jobs.some(hasFailed)
 }
 
@@ -30,7 +31,7 @@ export function needsPreStart(view: View, service: Service): boolean {
  */
 export function rerunPreStart(tx: Tx, service: Service): readonly string[] {
   // A rollback has marked a job as complete because its old migration must not run on newer data.
-  const jobs = listPreStartJobs(tx, service).filter((job) => !job.isComplete && hasEnded(tx, job))
+  const jobs = listPreStartJobs(tx, service).filter((job) => !job.isComplete && hasJobEnded(tx, job))
   for (const { id, jobStatus, dependsOn = [] } of jobs) {
     const iteration = (jobStatus?.iteration ?? 0) + 1
     tx.update('services', id, {
@@ -43,7 +44,7 @@ export function rerunPreStart(tx: Tx, service: Service): readonly string[] {
   return jobs.map(({ spec }) => spec.Name)
 }
 
-function hasEnded(view: View, job: Service): boolean {
+function hasJobEnded(view: View, job: Service): boolean {
   const tasks = listSlots(view, job).flat()
   return tasks.length > 0 && tasks.every((task) => isDead(task) && task.requested?.retry !== true)
 }

@@ -87,11 +87,11 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
 export function finishRun(tx: Tx, view: JobView): void {
   const { id, cron } = view.service
   // Do not finish a global job's run while a node may still reconnect. Wait until it does, or is marked as down.
-  if (cron?.run === undefined || view.nodes.some(mayReturn)) return
+  if (cron?.run === undefined || view.nodes.some(mayComeBack)) return
   tx.update('services', id, { cron: withEndedRun(tx, cron, getRunOutcome(view, cron.run.iteration)) })
 }
 
-function mayReturn({ status: { state }, description }: Node): boolean {
+function mayComeBack({ status: { state }, description }: Node): boolean {
   return (state === 'unknown' || state === 'disconnected') && description !== undefined
 }
 

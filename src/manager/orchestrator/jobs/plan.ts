@@ -141,7 +141,7 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
   const slots: JobSlot[] = []
   const taken = new Set<number>()
   for (const [slot, slotTasks] of groupBySlot(tasks)) {
-    const outcome = planSlot(slotTasks, view, jobIteration)
+    const outcome = planJobSlot(slotTasks, view, jobIteration)
     slots.push({ slotId: { slot }, ...outcome })
     if (outcome.state !== 'empty') taken.add(slot)
   }
@@ -163,7 +163,7 @@ function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: numb
   const slots: JobSlot[] = []
   const taken = new Set<string>()
   for (const [nodeId, slotTasks] of groupByNode(tasks)) {
-    let outcome = planSlot(slotTasks, view, jobIteration)
+    let outcome = planJobSlot(slotTasks, view, jobIteration)
     // The slot cannot move, so a lost or drained node gets no replacement.
     if (isInvalidNode(nodeOf(nodeId))) outcome = { ...outcome, create: undefined }
     slots.push({ slotId: { nodeId }, ...outcome })
@@ -178,7 +178,7 @@ function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: numb
   return { slots, free }
 }
 
-function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): SlotOutcome {
+function planJobSlot(tasks: readonly Task[], view: JobView, jobIteration: number): SlotOutcome {
   const { service, nowMs, nodeOf } = view
   if (tasks.some(hasCompleted)) return { state: 'complete' }
   const desired = tasks.filter(isDesired)

@@ -9,7 +9,7 @@ import { taskStateName } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 
-const hasStarted = ({ status }: Task) => !neverStarted(taskStateName(status.state), status.failure)
+const hasProcessStarted = ({ status }: Task) => !neverStarted(taskStateName(status.state), status.failure)
 
 /**
  * Describes an ended or unhealthy task as the cause of a failure. For any other task, such as one that is stuck, the
@@ -18,7 +18,7 @@ const hasStarted = ({ status }: Task) => !neverStarted(taskStateName(status.stat
 export function findTaskCause(view: View, service: Service, task: Task): DeploymentCause {
   const node = view.nodes.get(task.nodeId)
   const { container, failure } = task.status
-  const hasRun = container !== undefined && hasStarted(task)
+  const hasRun = container !== undefined && hasProcessStarted(task)
   // The log of a container that was lost, as in a power cut, may be corrupt. Docker 20.10 crashes when it reads a
   // corrupt log of the `local` driver.
   const hasReadableLog = hasRun && failure !== 'lost'
@@ -37,7 +37,7 @@ export function findTaskCause(view: View, service: Service, task: Task): Deploym
 function classifyCause(view: View, service: Service, task: Task): DeploymentCause['kind'] {
   const { failure, err = '' } = task.status
   if (failure === 'image') return registryFailure(err).kind === 'denied' ? 'image-denied' : 'image-missing'
-  if (!hasStarted(task)) return 'start-failed'
+  if (!hasProcessStarted(task)) return 'start-failed'
   if (failure === 'unhealthy') return 'unhealthy'
   if (failure === 'memory') return 'out-of-memory'
   if (hasCompleted(task)) return 'exiting'

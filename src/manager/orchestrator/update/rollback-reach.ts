@@ -37,7 +37,7 @@ export function findIsolationObstacle(view: View, current: Spec, earlier: Spec):
 export function withoutClosedPorts(current: Spec, earlier: Spec): Spec {
   let result = earlier
   const before = earlier.EndpointSpec?.Ports ?? []
-  const kept = listKeptPorts(current, earlier)
+  const kept = listRestoredPorts(current, earlier)
   if (kept.length < before.length)
     result = { ...result, EndpointSpec: { ...earlier.EndpointSpec, Ports: kept } }
 
@@ -48,7 +48,7 @@ export function withoutClosedPorts(current: Spec, earlier: Spec): Spec {
 }
 
 /** Returns the earlier spec's ports that a rollback publishes. A port that has only moved stays, or nothing would answer. */
-function listKeptPorts(current: Spec, earlier: Spec): readonly PortConfig[] {
+function listRestoredPorts(current: Spec, earlier: Spec): readonly PortConfig[] {
   const before = earlier.EndpointSpec?.Ports ?? []
   const now = current.EndpointSpec?.Ports ?? []
   const isAmong = (ports: readonly PortConfig[], port: PortConfig) =>

@@ -167,7 +167,7 @@ export class Rollout {
   scan(view: ScanView, slots: readonly RolloutSlot[]): void {
     const { service } = view
     for (const { slotId, tasks } of slots)
-      if (tasks.some(awaitsRestart)) this.#restarting.add(getSlotKey(service.id, slotId))
+      if (tasks.some(isRestartRequested)) this.#restarting.add(getSlotKey(service.id, slotId))
     for (const slot of slots) {
       const key = getSlotKey(service.id, slot.slotId)
       const need = isAhead(service, slot) ? 'update' : findNeededWork(slot, view)
@@ -394,7 +394,7 @@ export class Rollout {
     const { slotId, tasks } = slot
     const { service } = view
     if (isUpdating(service)) this.#recallFailure(key, slot, view)
-    if (!tasks.some(awaitsRestart)) this.#restarting.delete(key)
+    if (!tasks.some(isRestartRequested)) this.#restarting.delete(key)
     const isPaced = isUpdating(service) || this.#restarting.size > 0
     // An update that is about to begin has no status yet.
     const mustServe = isPaced || this.#total > 0 || isAhead(service, slot)
@@ -465,7 +465,7 @@ export class Rollout {
   }
 }
 
-const awaitsRestart = (task: Task) => task.requested?.restart === true && isLive(task)
+const isRestartRequested = (task: Task) => task.requested?.restart === true && isLive(task)
 
 /**
  * Whether a slot already runs the new release although the update has not begun, as an added replica does. The update
