@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findLastWorkingDeployment, stackHistory } from '../../../src/manager/control/stack-history.js'
 import type { Argv } from '../../../src/model/text/shell.js'
 import { simulateHistory } from '../cluster/simulation.js'
 import { firstSeed } from '../seeds.js'
@@ -62,14 +61,16 @@ const reads = /^(skep (history|explain|logs --tail 50)|skep ps --all) shop(_web|
 /** Checks what serves, and what the status says. @returns the suggested commands that change something. */
 async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]> {
   const { cluster, release } = shop
-  const outcome = release === rival ? { serves: [rival.version] } : usual
+  const outcome = release === rival || shop.isRolledBack ? { serves: [release.version] } : usual
   await shop.lastingly(`version ${outcome.serves.join(' or ')}`, () => isServing(shop, outcome))
   for (const machine of cluster.machines) await cluster.start(machine)
-  const count = outcome.serves.every((version) => version === release.version) ? 0 : 1
+  const count = outcome.serves.every((version) => version === release.version) && !release.staysOpen ? 0 : 1
   await shop.lastingly(
     `${count} problems`,
     () => isServing(shop, outcome) && problemsOf(shop).length === count,
   )
+  // The deployment only waits, so there is nothing to repair.
+  if (release.staysOpen) return []
   const commands = problemsOf(shop)
     .flatMap(({ remedies }) => remedies.flatMap(({ command }) => (command ? [command] : [])))
     .filter((command) => !reads.test(command.join(' ')))
@@ -84,16 +85,10 @@ async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]
 /** Sends the request of a suggested command. All replicas must then serve the good release, and the status be clean. */
 async function follow(shop: Shop, command: Argv): Promise<void> {
   const [line, last = ''] = [command.join(' '), command.at(-1)]
-  const { view, control } = shop.manager
-  shop.dataVersion = 0
+  shop.isRolledBack = true
   if (line.startsWith('docker service rollback ')) await shop.update(last, {}, 'previous')
-  else if (line === 'skep rollback shop') {
-    const rollbackTo = findLastWorkingDeployment(view, 'shop')
-    const { networks, services, dependencies } =
-      stackHistory(view, 'shop').find(({ number }) => number === rollbackTo) ?? assert.fail(line)
-    const stack = { networks, services, dependencies, configs: [], secrets: [] }
-    await control.deployStack({ name: 'shop', stack, prune: true, rollbackTo, dryRun: false })
-  } else assert.fail(`unexpected remedy: ${line}`)
+  else if (line === 'skep rollback shop') await shop.rollBack()
+  else assert.fail(`unexpected remedy: ${line}`)
   shop.replicas = shop.service('shop_web').spec.Mode?.Replicated?.Replicas ?? assert.fail()
   await shop.lastingly(
     `the effect of '${line}'`,

@@ -96,7 +96,7 @@ export const states: Readonly<Record<string, State>> = {
   },
   'an automatic rollback': {
     releases: [{ version: 2, web: { ...crashes, onFailure: 'rollback' } }],
-    // A return to a proven release has no monitor period. With start-first, it replaces nothing and ends at once.
+    // With start-first, the rollback replaces nothing and ends at once.
     isReached: (shop) => isRollback(shop.service('shop_web')),
     everyMs: 10,
     serves: [1],
@@ -106,6 +106,11 @@ export const states: Readonly<Record<string, State>> = {
     isReached: updateIs('shop_store', 'paused'),
     serves: [1],
     loses: { store: 1 },
+  },
+  'a deployment that stays open': {
+    releases: [{ ...working(2), web: { onFailure: 'rollback' }, staysOpen: true }],
+    isReached: (shop) => ['shop_web', 'shop_store'].every((name) => updateIs(name, 'completed')(shop)),
+    serves: [2],
   },
 }
 
@@ -161,6 +166,7 @@ export const events: Readonly<Record<string, (shop: Shop, state: State) => unkno
     dataNode.losePower()
     await shop.until('the failover', () => shop.dataNode !== dataNode)
   },
+  'a rollback': (shop) => shop.rollBack(),
 }
 
 /** The events that a user asks for to get new containers, and that must change no release. */

@@ -15,6 +15,7 @@ import type { Machine } from '../cluster/machine.js'
 import { Operator } from '../cluster/operator.js'
 import * as program from '../cluster/program.js'
 import { publishedPort, stackOf, working, type Order, type Release } from './stack.js'
+import { findLastWorkingDeployment, stackHistory } from '../../../src/manager/control/stack-history.js'
 
 const patienceMs = 150_000
 
@@ -29,8 +30,10 @@ export class Shop {
   /** The last release that the user has deployed. */
   release = working(1)
   replicas = 3
-  /** The newest version that has started on the data. A user's rollback resets it. */
-  dataVersion = 0
+  /** Set once the user has asked for a rollback, which may start an old release on newer data. */
+  isRolledBack = false
+  /** The newest version that has started on the data. */
+  #dataVersion = 0
   readonly #order: Order
   readonly #tables = new Map<Machine | undefined, NetworkTables | undefined>()
   readonly #migrations = new Set<string | undefined>()
@@ -87,6 +90,18 @@ export class Shop {
     this.release = release
     const stack = stackOf(release, this.#order, this.replicas)
     await this.manager.control.deployStack({ name: 'shop', stack, prune: true, dryRun: false })
+  }
+
+  /** As `skep rollback`. */
+  async rollBack(): Promise<void> {
+    const { view, control } = this.manager
+    const rollbackTo = findLastWorkingDeployment(view, 'shop')
+    const { networks, services, dependencies } =
+      stackHistory(view, 'shop').find(({ number }) => number === rollbackTo) ?? assert.fail('none has worked')
+    const stack = { networks, services, dependencies, configs: [], secrets: [] }
+    this.release = working(1)
+    this.isRolledBack = true
+    await control.deployStack({ name: 'shop', stack, prune: true, rollbackTo, dryRun: false })
   }
 
   service(name: string) {
@@ -171,8 +186,8 @@ export class Shop {
     const needsMigration = role !== 'migrate' && this.release.migrate && version === this.release.version
     if (needsMigration && !this.#migrations.has(`migrate:${version}`)) fail('without its migration')
     if (role !== 'store') return
-    if (version < this.dataVersion) fail(`on the data of version ${this.dataVersion}`)
-    this.dataVersion = version
+    if (version < this.#dataVersion && !this.isRolledBack) fail(`on the data of version ${this.#dataVersion}`)
+    this.#dataVersion = version
     this.#dataNode = machine
   }
 }

@@ -27,6 +27,8 @@ export interface Release {
   readonly migrate?: Change
   readonly web?: Change
   readonly store?: Change
+  /** Adds a service that fits no node, so that the deployment stays open. */
+  readonly staysOpen?: true
 }
 
 export const working = (version: number): Release => ({ version, migrate: {}, web: {}, store: {} })
@@ -34,7 +36,8 @@ export const working = (version: number): Release => ({ version, migrate: {}, we
 /** Returns a stack with a migration, and two services that wait for it: `web` has a published port, `store` has data. */
 export function stackOf(release: Release, Order: Order, Replicas: number): StackSpec {
   const Labels = { [stackLabel]: 'shop' }
-  const versionOf = (role: Exclude<keyof Release, 'version'>) => (release[role] ? release.version : 1)
+  const versionOf = (role: Exclude<keyof Release, 'version' | 'staysOpen'>) =>
+    release[role] ? release.version : 1
   const specOf = (role: Parameters<typeof versionOf>[0], container: object) => {
     const { behaviour, constraint, port = 80 } = release[role] ?? {}
     return {
@@ -74,11 +77,19 @@ export function stackOf(release: Release, Order: Order, Replicas: number): Stack
     Mode: { Replicated: { Replicas: 1 } },
     UpdateConfig,
   }
+  const extra = {
+    Name: 'shop_extra',
+    Labels,
+    TaskTemplate: {
+      ContainerSpec: { Image: 'extra:1' },
+      Placement: { Constraints: ['node.labels.gpu==true'] },
+    },
+  }
   return {
     networks: [],
     configs: [],
     secrets: [{ Name: 'shop_key', Labels, Data: btoa(`key ${versionOf('web')}`) }],
-    services: [migrate, web, store],
+    services: [migrate, web, store, ...(release.staysOpen ? [extra] : [])],
     dependencies: [web, store].map(({ Name }) => ({
       serviceName: Name,
       dependsOn: migrate.Name,
