@@ -3,7 +3,6 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
-import { getReleases } from '../../src/model/services/releases.js'
 
 /**
  * The layers of ARCHITECTURE.md, lowest first. A unit is a directory below `src`, without the directories that are

@@ -63,7 +63,7 @@ export function listRecentSpecs(view: View): readonly WithName<ServiceSpec>[] {
 }
 
 /** Returns all specs to which a rollback of a service or of a stack can return. */
-export function listRollbackTargets(view: View): readonly ServiceSpec[] {
+export function listRollbackTargets(view: View): readonly WithName<ServiceSpec>[] {
   return [
     ...view.revisions.list().map(({ spec }) => spec),
     ...view.services.list().flatMap((service) => getReleases(service).previous?.spec ?? []),

@@ -14,7 +14,7 @@ async function openWeb(t: TestContext, more: ServiceSpec = {}, replicas = 1) {
   const [node = ''] = await h.addNodes(1)
   const id = await h.createService(replicated('web', replicas, more))
   await h.run(10_000)
-  const images = () => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image)
+  const images = () => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image ?? '')
   return {
     h,
     id,
@@ -23,7 +23,7 @@ async function openWeb(t: TestContext, more: ServiceSpec = {}, replicas = 1) {
     update: () => h.service(id).updateStatus,
     state: () => computeServiceState(h.store.view, h.service(id), h.store.clock.nowMs()).state,
     /** Updates to `app:2`, and freezes the node as soon as that runs. */
-    async updateAndFreeze() {
+    updateAndFreeze: async () => {
       await h.updateService(id, withImage('app:2'))
       await h.until('app:2', () => images().includes('app:2'))
       h.silent.add(node)
@@ -93,7 +93,7 @@ test('a rollback is watched until Docker would have checked its task', async (t)
 })
 
 for (const config of [{ FailureAction: 'continue' }, { MaxFailureRatio: 1 }])
-  test(`an update with ${Object.keys(config)} does not complete while a replica has returned to the old release`, async (t) => {
+  test(`an update with ${Object.keys(config).join()} does not complete while a replica has returned to the old release`, async (t) => {
     const { h, id, images, update } = await openWeb(t, { UpdateConfig: { Parallelism: 1, ...config } }, 3)
     h.behaviours.set('app:2', { refuses: 'start' })
     await h.updateService(id, withImage('app:2'))
