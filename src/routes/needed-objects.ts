@@ -57,15 +57,17 @@ export async function findNeededImages(
     volumes: [],
     images: chunk,
   }))
-  const { tasks = [] } = context.backend.swarm
+  const { engine, swarm } = context.backend
   const needed = new Set(
     replies?.flatMap((reply) => reply.images) ??
-      Array.from(tasks, ({ task }) => imageKey(task.spec.ContainerSpec?.Image ?? '')),
+      Array.from(swarm.tasks ?? [], ({ task }) => imageKey(task.spec.ContainerSpec?.Image ?? '')),
   )
-  const isLocalBuild = ({ RepoTags, RepoDigests }: ImageSummary) =>
-    listImageNames(RepoTags).length > 0 && listImageNames(RepoDigests).length === 0
+  // Podman gives a build a digest too, and the containerd store gives each image its own ID as one.
+  const mayBeBuild = ({ Id, RepoTags, RepoDigests }: ImageSummary) =>
+    listImageNames(RepoTags).length > 0 &&
+    (engine.kind === 'podman' || listImageNames(RepoDigests).every((name) => name.endsWith(Id)))
   return images.filter(
-    (image) => listKeys(image).some((key) => needed.has(key)) || (!replies && isLocalBuild(image)),
+    (image) => listKeys(image).some((key) => needed.has(key)) || (!replies && mayBeBuild(image)),
   )
 }
 

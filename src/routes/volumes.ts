@@ -3,7 +3,7 @@ import { DockerClient, tolerating } from '../client/client.js'
 import { volumeShape } from '../client/responses.js'
 import { findVolume } from '../manager/control/lookup.js'
 import { isOlderThan } from '../model/api-version.js'
-import { SwarmError } from '../model/errors.js'
+import { notFound, SwarmError } from '../model/errors.js'
 import type { Volume } from '../model/objects.js'
 import type { View } from '../store/store.js'
 import type { Backend } from './backend.js'
@@ -20,7 +20,7 @@ import { readViewIfManager } from './access/request-access.js'
 import { findNeededVolumes, isInSwarm } from './needed-objects.js'
 import { serve, type RequestOf } from './serve.js'
 
-type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>
+type VolumeRequest = Pick<RequestOf<typeof operations.remove>, 'url' | 'query' | 'params' | 'apiVersion'>
 
 interface VolumeList {
   readonly Volumes?: readonly object[] | null
@@ -92,14 +92,21 @@ export function registerVolumeRoutes(app: FastifyInstance, context: RouteContext
   }
 
   /** Removes a volume of the engine, unless it has a service's data. Then tells the leader that the volume is gone. */
-  async function removeLocal({ url, params, apiVersion }: VolumeRequest, reply: FastifyReply) {
-    // Ask about the name that the engine returns, because Podman also accepts a prefix.
+  async function removeLocal(request: VolumeRequest, reply: FastifyReply) {
+    const { url, query, params, apiVersion } = request
     const lookup = new DockerClient(engine).read(volumeShape, 'GET', url.replace(/\?.*/, ''))
     const volume = await tolerating([404], lookup)
-    const [{ refusal } = {}] = volume === undefined ? [] : await findNeededVolumes(context, [volume])
+    if (volume === undefined) {
+      // Do not ask the engine, because Podman would delete a volume whose name only starts with this one.
+      if (!parseLenientBoolean(query, 'force'))
+        throw notFound('volume', params.id, `get ${params.id}: no such volume`)
+      await swarm.removals?.note(params.id)
+      return sendNothing(reply)
+    }
+    const [{ refusal } = {}] = await findNeededVolumes(context, [volume])
     if (refusal !== undefined) throw new SwarmError('Aborted', refusal)
     const response = await engine.call({ method: 'DELETE', path: url, apiVersion })
-    if (response.status === 204) await swarm.removals?.note(volume?.Name ?? params.id)
+    if (response.status === 204) await swarm.removals?.note(volume.Name)
     return relay(reply, response)
   }
 

@@ -3,6 +3,7 @@
 import { mapLimit } from '../../env/map-limit.js'
 import { listCopies, findCopy } from '../../manager/data/copies.js'
 import { findActiveMove } from '../../manager/data/moves.js'
+import { listInheritableVolumes } from '../../manager/data/needed-volumes.js'
 import { errorText, notFound, SwarmError } from '../../model/errors.js'
 import { isChosen, parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { errorWithRemedies, option, otherStep } from '../../model/problems/remedies.js'
@@ -57,9 +58,9 @@ function mustBeUnused(view: View, copy: ListedVolume, allCopies: readonly Listed
   const refusal = errorWithRemedies('Aborted')
   if (containers.length > 0)
     throw refusal`volume ${name} on ${hostname} is in use by container ${containers.join(', ')}: remove that first`
-  const services = listMountingServices(view, name)
-    .map(({ spec }) => spec.Name)
-    .sort()
+  const inheritors = listInheritableVolumes(view, copy.nodeId).filter((volume) => volume.name === name)
+  const owners = new Set([...listMountingServices(view, name), ...inheritors.map(({ service }) => service)])
+  const services = Array.from(owners, ({ spec }) => spec.Name).sort()
   if (services.length > 0 && findCopy(view, parseVolumeName(name), copy.nodeId)?.isNewer)
     throw refusal`volume ${name} on ${hostname} has newer files than those that the restored swarm has started on: ${otherStep('forget that copy', argv('skep volume forget', name, { '--node': copy.nodeId }))} first`
   const usedCopies = allCopies.filter(({ users }) => users.length > 0)

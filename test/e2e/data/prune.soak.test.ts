@@ -6,6 +6,7 @@ import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { Hosts } from '../../lib/hosts/hosts.js'
+import { imageStores } from '../../lib/labs/image-lab.js'
 import { needs } from '../../lib/needs.js'
 
 const skip = needs('cli', 'engine', 'nftables')
@@ -44,9 +45,9 @@ async function createService(manager: DockerCli, host: Host, name: string, more:
   await host.shellIn(await findContainer(host, name), 'echo rows > /d/file')
 }
 
-for (const engine of ['docker', 'docker-20', 'podman'] as const) {
-  test(`prunes on a worker with ${engine} spare what services need`, { skip }, async (t) => {
-    const cluster = await TestCluster.swarm([{ engine: 'docker' }, { engine }])
+for (const [kind, options] of Object.entries(imageStores)) {
+  test(`prunes on a worker with ${kind} spare what services need`, { skip }, async (t) => {
+    const cluster = await TestCluster.swarm([{ engine: 'docker' }, options])
     t.after(() => cluster.stop())
     const [manager, worker, host] = [cluster.node(1), cluster.node(2), cluster.hosts.host(2)]
     await manager.docker.ok('node update --availability pause node-1')
@@ -55,17 +56,17 @@ for (const engine of ['docker', 'docker-20', 'podman'] as const) {
       assert.equal(reply.status, 200, reply.text)
     }
     const read = async (service: string) => host.shellIn(await findContainer(host, service), 'cat /d/file')
-    const prune = async (kind: string, filters: object) => {
+    const prune = async (objects: string, filters: object) => {
       const query = `filters=${encodeURIComponent(JSON.stringify(filters))}`
-      const reply = await worker.skepd.request('POST', `/${kind}/prune?${query}`)
+      const reply = await worker.skepd.request('POST', `/${objects}/prune?${query}`)
       assert.equal(reply.status, 200, reply.text)
       t.diagnostic(reply.text.trim())
       return reply.json() as { VolumesDeleted: string[]; SpaceReclaimed: number }
     }
 
-    await buildImage(host, 'own')
+    for (const image of ['own', 'scaled']) await buildImage(host, image)
     await createService(manager.docker, host, 'stopped', '--mount src=stopped,dst=/d', 'own')
-    await createService(manager.docker, host, 'zero', '--mount src=zero,dst=/d')
+    await createService(manager.docker, host, 'zero', '--mount src=zero,dst=/d', 'scaled')
     await createService(manager.docker, host, 'unnamed', '--mount dst=/d')
     await createService(manager.docker, host, 'cache', '--mount src=cache,dst=/d -l skep.scratch=/d')
     await createService(manager.docker, host, 'removed', '--mount src=removed,dst=/d')
@@ -100,6 +101,8 @@ for (const engine of ['docker', 'docker-20', 'podman'] as const) {
     await t.test('volume rm', async () => {
       for (const name of needed)
         assert.match(await worker.docker.fails(`volume rm -f ${name}`), /has the data of service/)
+      const own = await manager.skepd.request('DELETE', `/skep/v1/volumes/${anonymous}`)
+      assert.match(own.text, /is in use by unnamed/)
       // Podman takes this for the volume `stopped`.
       await worker.docker.fails('volume rm stop')
       assert.deepEqual(await listVolumes(host), needed)
@@ -108,9 +111,9 @@ for (const engine of ['docker', 'docker-20', 'podman'] as const) {
     await t.test('a prune of images', async () => {
       await buildImage(host, 'junk')
       assert.ok((await prune('images', { dangling: ['false'] })).SpaceReclaimed >= junkBytes)
-      if (engine !== 'podman') await worker.docker.ok('system prune -af --volumes')
+      if (kind !== 'podman') await worker.docker.ok('system prune -af --volumes')
       const images = await host.docker.ok('image ls --format {{.Repository}}')
-      assert.deepEqual(lines(images.replaceAll(/^.*\//gm, '')), ['busybox', 'own'])
+      assert.deepEqual(lines(images.replaceAll(/^.*\//gm, '')), ['busybox', 'own', 'scaled'])
     })
 
     await t.test('while no manager responds', async () => {

@@ -1,10 +1,11 @@
 // What `docker volume prune`, `docker volume rm` and `docker node rm` may take from a service.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ensureCopy, handOver } from '../../../src/manager/data/copies.js'
 import { listNeededVolumes } from '../../../src/manager/data/needed-volumes.js'
 import { explainDataOnNode } from '../../../src/manager/data/node-removal.js'
 import { setAsideName, stagingVolumeName } from '../../../src/model/volumes/volume-move.js'
-import { database, scratch, World } from './data-world.js'
+import { data, database, scratch, World } from './data-world.js'
 
 const getNode = (world: World, id: string) => world.store.view.nodes.get(id) ?? assert.fail(id)
 const otherThan = (nodeId: string) => (nodeId === 'node001' ? 'node002' : 'node001')
@@ -70,6 +71,21 @@ test('a move holds its volumes on both nodes', async () => {
   const to = otherThan(dataNode)
   const { id } = await world.command((control) => control.moveVolume({ name: 'data', to, replace: false }))
   for (const name of ['data', stagingVolumeName('data', id)]) assert.match(judge(world, to, name), /a move/)
+})
+
+test('the old copy of a failover has writes that no other copy has', async () => {
+  const { world, db, dataNode } = await database()
+  const to = otherThan(dataNode)
+  await world.scale(db, 0)
+  const { id } = await world.command((control) => control.moveVolume({ name: 'data', to, replace: false }))
+  await world.write((tx) => {
+    handOver(tx, [ensureCopy(tx, data, dataNode)], ensureCopy(tx, data, to), undefined)
+    tx.update('volumeMoves', id, { state: 'done' })
+  })
+  assert.equal(judge(world, dataNode), 'spared')
+  await world.write((tx) => void tx.update('volumeMoves', id, { failover: true }))
+  assert.match(judge(world, dataNode), /a failover has left behind.*'skep volume rm data --node/)
+  assert.match(judge(world, to), /has the data of service db/)
 })
 
 test('only force removes a dead node with data', async () => {

@@ -71,12 +71,13 @@ test("the build cache limit is renamed to match the engine's API version", async
   assert.equal(newer.engine.passed.at(-1)?.path, '/build/prune?reserved-space=5')
 })
 
-/** An engine whose volumes are unused, and have 5 bytes each. Like Podman, it finds a volume by a prefix. */
+/** An engine whose volumes are unused, and have 5 bytes each. Like Podman, it would delete a volume by a prefix. */
 function withVolumes(t: TestContext, volumes: readonly ReturnType<typeof volume>[]) {
   const tested = setUp(t, '1.24', '1.50')
   tested.engine.respond = ({ method, path }) => {
     if (method === 'DELETE') return { status: 204 }
-    const found = volumes.find(({ Name }) => path.startsWith('/volumes/') && Name.startsWith(path.slice(9)))
+    const found = volumes.find(({ Name }) => path === `/volumes/${Name}`)
+    if (found === undefined && path.startsWith('/volumes/')) return undefined
     return {
       status: 200,
       json: found ?? { Volumes: volumes.map((one) => ({ ...one, UsageData: { Size: 5 } })) },
@@ -104,11 +105,12 @@ test('a prune skips what the leader names, and only a refusal stops a removal by
   for (const url of [pruneAll, '/v1.41/volumes/prune'])
     assert.deepEqual(await prune(url), { VolumesDeleted: ['junk', anonymous], SpaceReclaimed: 10 })
   assert.equal((await post('/volumes/prune')).body, 'from the engine')
-  for (const path of ['data', 'data?force=1', 'da'])
+  for (const path of ['data', 'data?force=1'])
     assert.deepEqual(await post(`/volumes/${path}`, 'DELETE'), {
       statusCode: 409,
       body: '{"message":"it is needed"}\n',
     })
+  assert.equal((await post('/volumes/da', 'DELETE')).statusCode, 404)
   assert.equal((await post('/volumes/old', 'DELETE')).statusCode, 204)
 })
 
@@ -138,7 +140,7 @@ test("a prune of images keeps a service's image, and obeys its filters", async (
     image('app'),
     image('junk'),
     image('used'),
-    image('young', { Created: 200 }),
+    image('young', { Created: Date.parse('2020-01-03') / 1000 }),
     image('labelled', { Labels: { keep: '' } }),
   ]
   let LayersSize = 100
@@ -150,7 +152,7 @@ test("a prune of images keeps a service's image, and obeys its filters", async (
     LayersSize -= 30
     return { status: 200, json: [{ Untagged: path.slice('/images/'.length) }] }
   }
-  const url = `/images/prune${filtered({ dangling: ['false'], until: ['100'], 'label!': ['keep'] })}`
+  const url = `/images/prune${filtered({ dangling: ['false'], until: ['2020-01-01'], 'label!': ['keep'] })}`
   assert.equal((await post(url)).body, 'from the engine')
   swarm.findNeeded = async (query) => ({
     volumes: [],
