@@ -25,13 +25,16 @@ function refusedLabel(name: string, key: string, refusal: RegExp): Guard {
   }
 }
 
-async function inspect<Spec>(scene: Scene, path: string) {
-  return JSON.parse(await succeeds(scene.api('GET', path))) as { Spec: Spec; Version: { Index: number } }
+async function inspect(scene: Scene, path: string) {
+  return JSON.parse(await succeeds(scene.api('GET', path))) as {
+    Spec: ServiceSpec & SwarmSpec
+    Version: { Index: number }
+  }
 }
 
 /** Replaces the labels of a service, as a plain client of the API does. */
 async function replaceLabels(scene: Scene, name: string, Labels: object) {
-  const { Spec, Version } = await inspect<ServiceSpec>(scene, `/services/${name}`)
+  const { Spec, Version } = await inspect(scene, `/services/${name}`)
   return scene.api('POST', `/services/${name}/update?version=${Version.Index}`, { ...Spec, Labels })
 }
 
@@ -57,7 +60,7 @@ const swarmUpdate: Guard = {
     skep: (scene) => scene.skep('label --rm skep.disk.clean'),
   },
   async check(scene) {
-    const { Spec } = await inspect<SwarmSpec>(scene, '/swarm')
+    const { Spec } = await inspect(scene, '/swarm')
     const removes = /docker-py$|skep$/.test(scene.name)
     assert.deepEqual(Spec.Labels, { ...swarmLabels, ...(!removes && { 'skep.disk.clean': 'off' }) })
     assert.equal(Spec.EncryptionConfig?.AutoLockManagers, true)
@@ -77,7 +80,7 @@ async function deployDatabase(scene: Scene): Promise<void> {
 }
 
 async function assertLimited(scene: Scene): Promise<void> {
-  const { Spec } = await inspect<ServiceSpec>(scene, `/services/${scene.name}_db`)
+  const { Spec } = await inspect(scene, `/services/${scene.name}_db`)
   assert.equal(Spec.Labels?.['skep.publish-addr'], '127.0.0.1')
 }
 

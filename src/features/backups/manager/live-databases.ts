@@ -4,7 +4,7 @@ import type { Warning } from '../../../manager/problems/problem.js'
 import { parseBackupRules, savesMount, type BackupRules } from '../../../model/backups/backups.js'
 import { badLabel } from '../../../model/labels/index.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isDatabaseDirectory } from '../../../model/volumes/database-directories.js'
+import { findServerTarget, holdsDatabase } from '../../../model/volumes/database-directories.js'
 import { isReadOnlyBind, volumeKey, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { listDataMounts } from '../../../model/volumes/mount-kinds.js'
 import type { View } from '../../../store/schema.js'
@@ -13,12 +13,17 @@ const modeLabel = 'skep.backup.mode'
 
 /** Lists the mounts in which a service keeps a database. */
 function listDatabaseMounts(spec: ServiceSpec): readonly LocalMount[] {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {}
   const mounts = listDataMounts(spec).filter(
-    ({ isReadOnly, target }) => !isReadOnly && isDatabaseDirectory(target),
+    ({ isReadOnly, target }) => !isReadOnly && holdsDatabase(container, target),
   )
-  // A dump may lie below the database's directory. It is the mount that a backup saves in the database's place.
-  const unsaved = mounts.filter((mount) => !savesMount(spec, mount))
-  return spec.Labels?.['skep.backup.before'] !== undefined && unsaved.length > 0 ? unsaved : mounts
+  // A dump may lie below the server's directory. A backup then leaves that directory out.
+  const target = findServerTarget(
+    container,
+    mounts.map(({ target }) => target),
+  )
+  const leavesServerOut = target !== undefined && !savesMount(spec, { target })
+  return leavesServerOut ? mounts.filter((mount) => !savesMount(spec, mount)) : mounts
 }
 
 /** Returns the container paths at which a live backup would copy a database: the service's own, or that of another. */

@@ -427,6 +427,17 @@ test('a database gets no live backup', async () => {
 
   const dumps = '/var/lib/postgresql/dumps'
   const dumping = { ...live, 'skep.backup.before': 'pg_dump', 'skep.backup.paths': dumps }
+  const savingData = mounting({ data: pg, dumps }, { ...dumping, 'skep.backup.paths': pg })
+  await assert.rejects(create('shop_db', [], savingData), refusal)
+  const moved = {
+    Image: 'app',
+    Env: ['PGDATA=/m0/pg'],
+    Mounts: [{ Type: 'volume', Source: 'data', Target: '/m0' }],
+  }
+  await assert.rejects(
+    create('shop_db', [], { Labels: live, TaskTemplate: { ContainerSpec: moved } }),
+    refusal,
+  )
   const { id } = await create('shop_db', [], mounting({ data: pg, dumps }, dumping))
   await assert.rejects(create('shop_saver', [], mounting({ data: '/files' }, live)), refusal)
   await create('shop_saver', [], mounting({ dumps: '/files' }, live))
