@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../spec/index.js'
 import { checkSchedule } from '../services/schedule.js'
 
 /** @throws {SwarmError} InvalidArgument if a service cannot have the backups or the failover that its labels ask for. */
-export function checkBackupLabels(spec: ServiceSpec): void {
+export function checkBackupLabels(spec: ServiceSpec, previous?: ServiceSpec): void {
   const rules = parseBackupRules(spec.Labels)
   if (rules === undefined) return
   checkSchedule({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
@@ -22,12 +22,15 @@ export function checkBackupLabels(spec: ServiceSpec): void {
       'skep.failover',
       'label skep.failover needs a service that restarts: set its restart condition to any or on-failure, without a limit of attempts',
     )
-  checkPaths(spec, rules)
+  checkPaths(spec, rules, previous)
 }
 
-function checkPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): void {
+function checkPaths(spec: ServiceSpec, { failoverMs }: BackupRules, previous?: ServiceSpec): void {
   const label = 'skep.backup.paths'
-  if (before !== undefined && spec.Labels?.[label] === undefined)
+  const lacksPaths = (labels: ServiceSpec['Labels']) =>
+    labels?.['skep.backup.before'] !== undefined && labels[label] === undefined
+  // A service that was stored without the label must stay manageable.
+  if (lacksPaths(spec.Labels) && !lacksPaths(previous?.Labels))
     throw badLabel(
       'skep.backup.before',
       `label skep.backup.before needs ${label}: name the mount that gets the dump, such as ${label}=/dumps, or set it to all if the service can start on the copy of all its files`,

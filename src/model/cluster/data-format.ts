@@ -2,7 +2,7 @@ import { latestClusterVersion } from './cluster-version.js'
 
 /**
  * The generation of Skep's data formats and protocols. Builds of different epochs cannot read each other's data or
- * backups, and cannot be in one swarm. All lower epochs belong to development builds. Never raise the epoch, because no
+ * backups, and cannot be in one swarm. All lower epochs belong to early development builds. Never raise the epoch, because no
  * existing swarm could upgrade. Raise `latestClusterVersion` instead.
  */
 export const epoch = 6

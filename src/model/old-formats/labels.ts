@@ -4,12 +4,14 @@ import type { ServiceSpec, SwarmSpec } from '../spec/index.js'
 
 type Labels = Readonly<Record<string, string>>
 
-/** Whether a service's labels, or a task's copy of them, need `upgradeServiceLabels`. */
+/**
+ * Whether a service's labels, or a task's copy of them, need `upgradeServiceLabels`. It must hold only for labels that
+ * `checkLabels` refuses. Otherwise the store would change a new spec before the later checks see it.
+ */
 export function hasOldLabels(labels: Labels): boolean {
   return (
     labels['skep.start.protect'] !== undefined ||
     labels['skep.sticky'] !== undefined ||
-    (labels['skep.backup.before'] !== undefined && labels['skep.backup.paths'] === undefined) ||
     labels['skep.pinned']?.includes('files') === true
   )
 }
@@ -24,7 +26,8 @@ export const upgradeServiceLabels = memoize((old: Labels, isGlobalService: boole
     // `prefer` let a task start without its data. No label does that now, so the task waits for it.
     ...(sticky !== undefined &&
       !isGlobalService && { [sticky === 'off' ? 'skep.scratch' : 'skep.data']: 'all' }),
-    ...(labels['skep.backup.before'] !== undefined && { 'skep.backup.paths': 'all' }),
+    // The builds with `skep.sticky` saved all mounts after a dump, and had no label to say so.
+    ...(sticky !== undefined && labels['skep.backup.before'] !== undefined && { 'skep.backup.paths': 'all' }),
     ...(causes.length > 0 && { 'skep.pinned': causes.join() }),
     ...labels,
   }

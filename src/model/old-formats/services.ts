@@ -1,6 +1,7 @@
 import { fieldGroup } from '../field-group.js'
 import type { Deployment, Endpoint, GoodRelease, Release, Service, UpdateStatus } from '../objects.js'
 import type { SiteOutage } from '../services/sites.js'
+import { isMidUpdate, isRollback } from '../services/update-state.js'
 import type { Attempt, DeploymentCause } from '../stacks/deployment.js'
 import { upgradeServiceSpec } from './labels.js'
 
@@ -29,7 +30,8 @@ interface OldService extends Service {
 export function upgradeService({ held, goodEndpoint, ...service }: OldService): Service {
   const { good, previousSpec, updateStatus, outage, specVersion } = service
   // Skep 0.1.0 ignored these two fields, so it did not clear them when an update succeeded.
-  const slotReleases = service.slotReleases ?? (updateStatus?.state === 'completed' ? undefined : held)
+  const hasSucceeded = updateStatus !== undefined && !isMidUpdate(service) && !isRollback(service)
+  const slotReleases = service.slotReleases ?? (hasSucceeded ? undefined : held)
   const earlierEndpoints = service.earlierEndpoints ?? (good && goodEndpoint && [goodEndpoint])
   return {
     ...upgradeRelease(service),
@@ -80,27 +82,42 @@ interface OldDeployment extends Omit<Deployment, 'attempt'> {
 }
 
 export function upgradeDeployment({ hasFailed, attempt, earlier, ...entry }: OldDeployment): Deployment {
-  const { id, setAtMs, author, message, services } = entry
-  const upgradeAttempt = ({ cause, ...run }: OldAttempt): Attempt =>
-    // An entry had one run, so its own fields described that run.
-    ({
-      ...(run.id === undefined && fieldGroup({ author, message })),
-      id: `${id}.0`,
-      startedAtUnixMs: setAtMs,
-      ...run,
-      ...(cause && { cause: upgradeCause(cause) }),
-    })
-  const failure: OldAttempt | undefined = hasFailed && {
-    state: 'failed',
-    startedAtMs: setAtMs,
-    services: services.map(({ Name }) => ({ name: Name, isChanged: true })),
-    pruned: [],
-  }
-  const latest = attempt ?? failure
+  const latest = attempt ?? buildMissingAttempt(entry, hasFailed)
   return {
     ...entry,
-    services: services.map(upgradeServiceSpec),
-    ...fieldGroup({ attempt: latest && upgradeAttempt(latest), earlier: earlier?.map(upgradeAttempt) }),
+    services: entry.services.map(upgradeServiceSpec),
+    ...fieldGroup({
+      attempt: latest && upgradeAttempt(entry, latest),
+      earlier: earlier?.map((run) => upgradeAttempt(entry, run)),
+    }),
+  }
+}
+
+/**
+ * The formats without `composeServices` stored no runs. An entry with an author was a deployment, and a rollback could
+ * return to it unless it was marked as failed.
+ */
+function buildMissingAttempt(entry: Deployment, hasFailed = false): OldAttempt | undefined {
+  if (!hasFailed && (entry.composeServices !== undefined || entry.author === undefined)) return undefined
+  return {
+    state: hasFailed ? 'failed' : 'done',
+    startedAtMs: entry.setAtMs,
+    services: entry.services.map(({ Name }) => ({ name: Name, isChanged: true })),
+    pruned: [],
+  }
+}
+
+/** An entry had only one run, which the entry's own fields described. */
+function upgradeAttempt(
+  { id, setAtMs, author, message }: Deployment,
+  { cause, ...run }: OldAttempt,
+): Attempt {
+  return {
+    ...(run.id === undefined && fieldGroup({ author, message })),
+    id: `${id}.0`,
+    startedAtUnixMs: setAtMs,
+    ...run,
+    ...(cause && { cause: upgradeCause(cause) }),
   }
 }
 

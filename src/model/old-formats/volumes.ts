@@ -24,7 +24,7 @@ export function upgradeLocalVolume({
   stamp,
   hold,
   leaseMs,
-  leftBy: _,
+  leftBy: _leftBy,
   ...copy
 }: OldLocalVolume): LocalVolume {
   // A text names no owner. `manager/data/lock-loop.ts` finds the move, or releases the lock.

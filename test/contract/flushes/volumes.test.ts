@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { readMarker, writeMarker } from '../../../src/worker/data/marker-attribute.js'
@@ -41,3 +42,23 @@ test('a marker stays', { skip }, async (t) => {
   await disk.losePower()
   assert.deepEqual(await readMarker(disk.root), { id: 'a', atMs: 1 })
 })
+
+test(
+  'the markers that earlier builds have written are read, and the newest form wins',
+  { skip },
+  async (t) => {
+    const { root } = await strictDisk(t)
+    const set = (name: string, text: string) =>
+      execFileSync('python3', [
+        '-c',
+        'import os, sys; os.setxattr(*sys.argv[1:3], sys.argv[3].encode())',
+        root,
+        name,
+        text,
+      ])
+    set('trusted.skep.stamp', 'a 1 node=n retired=2')
+    assert.deepEqual(await readMarker(root), { id: 'a', atMs: 1, nodeId: 'n', oldSinceMs: 2 })
+    set('trusted.skep.marker', 'b 3 node=n old=4')
+    assert.deepEqual(await readMarker(root), { id: 'b', atMs: 3, nodeId: 'n', oldSinceMs: 4 })
+  },
+)

@@ -33,7 +33,7 @@ export const backupsOnManager: ManagerPart = {
     }),
   ],
   admitService(tx, { spec }, before) {
-    checkBackupLabels(spec)
+    checkBackupLabels(spec, before)
     checkLiveBackup(tx, spec, before)
   },
   writes: (context) => ({

@@ -124,3 +124,16 @@ test('network tables survive a restart, and are deleted when the node leaves', a
   assert.deepEqual(await again.loadTables(), whole, 'nothing counts as stored after the deletion')
   await again.close()
 })
+
+test('a task that a development build has stored still says what the node must find', async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-agent-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  const db = await TaskDatabase.open(new SimulatedEnv(1), join(directory, 'worker.db'))
+  const stamps = [{ index: 0, stamp: { id: 'm', atMs: 5 } }]
+  const old = { ...task('a'), data: { expected: stamps }, status: { ...status, stamps } }
+  await db.putTasks([old])
+  const [stored] = await db.load()
+  await db.close()
+  const markers = [{ index: 0, marker: { id: 'm', atMs: 5 } }]
+  assert.deepEqual([stored?.task.data?.expected, stored?.status.data?.markers], [markers, markers])
+})
