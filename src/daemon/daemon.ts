@@ -41,7 +41,7 @@ import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
 import { offerMigration } from './migration.js'
 import { createHostNetwork, createNetworkBackend } from './network.js'
-import { claimDataFormat } from './data-format.js'
+import { checkDataFormat, claimDataFormat } from './data-format.js'
 import { lockDataRoot, freeUpSpaceToStart, writePidfile } from './data-root.js'
 import {
   findEngineSockets,
@@ -193,6 +193,8 @@ async function prepare(
   signal: AbortSignal,
 ): Promise<Prepared> {
   const directory = new SwarmDirectory(systemFiles, config.dataRoot)
+  // Refuse before the lock is written, so that the data stays exactly as it is. The lock explains an unusable directory.
+  tryOr(false, () => checkDataFormat(config.dataRoot, invocation.version), 'EACCES', 'ENOTDIR')
   freeUpSpaceToStart(directory.ballast)
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)

@@ -18,30 +18,38 @@ const FormatSchema = Type.Object({
 })
 const formatShape = new Shape(FormatSchema)
 
+const getPath = (dataRoot: string): string => join(dataRoot, 'format.json')
+
 /**
- * Checks that this skepd can read the data root, converts its files, and records its cluster version in `format.json`.
+ * Checks that this skepd can read the data root, without writing anything.
  * @param version the version of this skepd
+ * @returns whether `format.json` already has this skepd's cluster version.
  * @throws {OptionError} if the data is too new or too old, or `format.json` is damaged.
  */
-export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
-  const path = join(dataRoot, 'format.json')
+export function checkDataFormat(dataRoot: string, version: string): boolean {
+  const path = getPath(dataRoot)
   const text = systemFiles.read(path)
+  if (text === undefined) return false
   const stored = formatShape.parse(text)
-  if (text !== undefined && stored === undefined)
+  if (stored === undefined)
     throw new OptionError(
       `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,
     )
-  if (stored !== undefined) {
-    if (stored.format === epoch && stored.clusterVersion === latestClusterVersion) return
-    const problem = formatProblem(stored.format, stored.clusterVersion)
-    if (problem !== undefined) {
-      // Name the writer's version only if it differs from ours. All development builds have the same one.
-      const { release = version } = stored
-      const writer = release === version ? '' : ` (${release})`
-      throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${writer}`)
-    }
-  }
+  const problem = formatProblem(stored.format, stored.clusterVersion)
+  if (problem === undefined) return stored.clusterVersion === latestClusterVersion
+  // Name the writer's version only if it differs from ours. All development builds have the same one.
+  const { release = version } = stored
+  const writer = release === version ? '' : ` (${release})`
+  throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${writer}`)
+}
+
+/**
+ * Converts the files of an earlier skepd, and records this one's cluster version in `format.json`.
+ * @throws {OptionError} as `checkDataFormat` does.
+ */
+export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
+  if (checkDataFormat(dataRoot, version)) return
   await upgradeSwarmDirectory(systemFiles, new SwarmDirectory(systemFiles, dataRoot).path)
   const mark = { format: epoch, clusterVersion: latestClusterVersion, release: version }
-  await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
+  await replaceFile(systemFiles, getPath(dataRoot), `${JSON.stringify(mark)}\n`, 0o600)
 }
