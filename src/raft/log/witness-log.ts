@@ -32,7 +32,7 @@ const SnapshotSchema = Type.Object({
   membership: MembershipSchema,
 })
 
-const FileSchema = Type.Object({
+export const FileSchema = Type.Object({
   memberId: Type.String(),
   term: Type.Integer(),
   votedFor: Type.Optional(Type.String()),

@@ -14,6 +14,26 @@ export const recordingOf = (clusterVersion: number): string => `${directory}/ver
 export const frozenVersions = (): readonly number[] =>
   readdirSync(directory).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
 
+/** The commits before Skep 0.1.0 whose data has that release's format number, but other shapes. Oldest first. */
+export const developmentBuilds = ['8c7e6745', 'bb01bf43', 'b0993f6b', '58b8493be'] as const
+
+/** As `recordingOf`, without the large `bucket`. `e2e/cluster/upgrade-from-development` records these. */
+export const recordingOfBuild = (commit: string): string => `${directory}/build-${commit}.tar.gz`
+
+/** All recordings, each with its writer's cluster version, and the name of that writer. */
+export const listRecordings = () => [
+  ...developmentBuilds.map((commit) => ({
+    name: `commit ${commit}`,
+    version: 1,
+    path: recordingOfBuild(commit),
+  })),
+  ...frozenVersions().map((version) => ({
+    name: `cluster version ${version}`,
+    version,
+    path: recordingOf(version),
+  })),
+]
+
 /** The content of the file `orders` in the backup of the volume `shop_data`. */
 export const recordedOrder = 'order-1'
 

@@ -24,6 +24,8 @@ export class Laptop {
   readonly directory: string
   /** The address of the manager in DOCKER_HOST. */
   manager = '10.201.0.1'
+  /** The program that `skep` runs. */
+  program = skepPath
   readonly #machine: Pick<Machine, 'path' | 'wrap'>
 
   /** @param directory the project directory. The default is below `/run`, which is private to each machine. */
@@ -41,7 +43,7 @@ export class Laptop {
 
   /** Runs a shell command in the project directory, and returns its result even if it fails. */
   async run(line: string): Promise<CliResult> {
-    const script = `skep() { '${process.execPath}' '${skepPath}' "$@"; }; cd ${this.directory} && ${line}`
+    const script = `skep() { '${process.execPath}' '${this.program}' "$@"; }; cd ${this.directory} && ${line}`
     const env = {
       PATH: process.env['PATH'],
       DOCKER_HOST: `tcp://${this.manager}:2375`,

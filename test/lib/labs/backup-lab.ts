@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { BackupList, BackupState } from '../../../src/routes/schema/backups.js'
 import { Bucket, importRestic, resticPath, type BucketServer } from '../servers/bucket.js'
 import { TestCluster } from '../cluster/cluster.js'
+import { skepdPath } from '../cluster/programs.js'
 import { eventually } from '../eventually.js'
 import { describeTree, fillTree } from '../hosts/file-tree.js'
 import type { HostOptions } from '../hosts/host.js'
@@ -31,6 +32,8 @@ export class BackupLab {
   readonly bucket: Bucket
   /** The laptop's working directory. */
   readonly directory = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
+  /** The directory with the build of `skep`, and of the daemons that `boot` starts. */
+  programs = dirname(skepdPath)
   #parts: { hosts: Hosts; cluster?: TestCluster } | undefined
 
   constructor(server?: BucketServer) {
@@ -46,7 +49,9 @@ export class BackupLab {
   }
 
   get laptop(): Laptop {
-    return new Laptop(this.hosts.outside, this.directory)
+    const laptop = new Laptop(this.hosts.outside, this.directory)
+    laptop.program = join(this.programs, 'skep.js')
+    return laptop
   }
 
   /** Starts new hosts with their daemons, which are in no swarm yet. */
@@ -55,7 +60,8 @@ export class BackupLab {
     this.#parts = { hosts }
     await Promise.all([hosts.startEngines(), this.bucket.start(hosts.outside)])
     for (const { socketPath } of hosts.all) await importRestic(socketPath)
-    this.#parts.cluster = await TestCluster.start(hosts.all, laptopFlags, { port: 2377 })
+    const program = join(this.programs, 'skepd.js')
+    this.#parts.cluster = await TestCluster.start(hosts.all, laptopFlags, { port: 2377, program })
     this.laptop.write('aws.ini', this.bucket.credentials)
   }
 

@@ -1,8 +1,9 @@
 // Finds earlier releases in the repository's history, and builds their packages.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { skepdPath } from '../cluster/programs.js'
 import { cachedFile, cacheDirectory, toolCaches } from '../runner/cache.js'
 import { online } from '../runner/sandbox.js'
 
@@ -60,4 +61,22 @@ export function buildPackageOf(revision: string): string {
     execFileSync(...command, { env: { ...process.env, ...toolCaches() }, stdio: 'pipe' })
     return join(scratch, 'build/packages')
   })
+}
+
+const bundleScript =
+  'git archive "$1" | tar -x -C "$2"; cd "$2"; ln -s "$3" node_modules; node scripts/bundle.mjs'
+
+/** Returns a directory with `skep.js` and `skepd.js` of a commit, built with today's packages. It lasts until the exit. */
+export function buildProgramsOf(commit: string): string {
+  const built = cachedFile('programs', [commit, bundleScript], (scratch) => {
+    execFileSync('sh', ['-euc', bundleScript, 'sh', commit, scratch, resolve('node_modules')], {
+      stdio: 'pipe',
+    })
+    return join(scratch, 'dist/bin')
+  })
+  // Put them beside this build, so that they find the same packages.
+  const directory = mkdtempSync(`${dirname(skepdPath)}-`)
+  process.once('exit', () => rmSync(directory, { recursive: true }))
+  cpSync(built, directory, { recursive: true })
+  return directory
 }

@@ -8,11 +8,15 @@ import { test } from 'node:test'
 import { claimDataFormat } from '../../../src/daemon/data-format.js'
 import { DatabaseConnection } from '../../../src/env/db/connection.js'
 import { systemFiles } from '../../../src/env/system-files.js'
+import { BlobStore } from '../../../src/features/images/worker/blob-store.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
+import { checkLabels } from '../../../src/model/labels/index.js'
+import { listStoredSpecs } from '../../../src/model/services/releases.js'
 import { unpackBackup } from '../../../src/node/backup/restore.js'
 import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import type { View } from '../../../src/store/schema.js'
-import { frozenVersions, recordingOf, type RecordedSwarm } from '../../lib/cluster/recorded-swarm.js'
+import { listRecordings, type RecordedSwarm } from '../../lib/cluster/recorded-swarm.js'
+import { realEnv } from '../../lib/cluster/real-env.js'
 import type { Cluster } from './cluster.js'
 import { unfinishedWork } from './convergence.js'
 import { dumpDatabase } from './database-dump.js'
@@ -23,11 +27,11 @@ import { pause } from './world.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 
-for (const version of frozenVersions()) {
-  test(`this build continues a real swarm of cluster version ${version}`, async (t) => {
+for (const { name: writer, version, path } of listRecordings()) {
+  test(`this build continues a real swarm of ${writer}`, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'skep-recording-'))
     t.after(() => rmSync(directory, { recursive: true }))
-    execFileSync('tar', ['-xzf', recordingOf(version), '-C', directory, '--no-same-owner'])
+    execFileSync('tar', ['-xzf', path, '-C', directory, '--no-same-owner'])
     const swarm = JSON.parse(readFileSync(join(directory, 'swarm.json'), 'utf8')) as RecordedSwarm
     for (const { name } of swarm.nodes) await claimDataFormat(join(directory, name), 'this build')
 
@@ -73,10 +77,13 @@ async function upgrade(cluster: Cluster, swarm: RecordedSwarm, directory: string
   assert.deepEqual(running(), before)
   await manager.start()
   await manager.node?.unlock(swarm.unlockKey)
+  // The simulated disks hold only text, so the swarm soon finds the image's layer damaged.
+  assertImages(manager.manager?.view ?? assert.fail('no manager'), directory)
   await settle()
   assert.deepEqual(running(), before)
   const { view, control } = manager.manager ?? assert.fail('no manager')
   assertObjects(view, swarm)
+  assertSpecs(view)
 
   const joined = cluster.add(build)
   await joined.start()
@@ -108,18 +115,56 @@ function revive(cluster: Cluster, node: RecordedSwarm['nodes'][number], director
   return machine
 }
 
-/** Checks what `e2e/cluster/freeze` has created. */
+/** Checks what `RecordingLab` has created. */
 function assertObjects(view: View, { atMs }: RecordedSwarm): void {
   const contents = [...view.secrets.list(), ...view.configs.list()].map(({ spec }) =>
     Buffer.from(spec.Data ?? '', 'base64').toString(),
   )
   assert.deepEqual(contents.sort(), ['kept', 'open sesame', 'welcome'])
   const names = view.services.list().map(({ spec }) => spec.Name)
-  assert.deepEqual(names.sort(), ['shop_db', 'shop_report', 'shop_web', 'skep-http'])
+  assert.deepEqual(names.filter((name) => name !== 'tools_idle').sort(), [
+    'shop_db',
+    'shop_report',
+    'shop_web',
+    'skep-http',
+  ])
   const user = view.users.get('ci')
   assert.deepEqual([user?.role, user?.stacks], ['deploy', ['shop']])
   assert.ok((view.certificates.get('shop.test')?.issued?.notBeforeMs ?? Infinity) < atMs)
   assert.ok((view.backups.get('shop_db.1')?.last?.atMs ?? Infinity) < atMs)
+  const [copy] = view.localVolumes.by('volume', 'volume shop_data')
+  assert.ok((copy?.marker?.atMs ?? Infinity) < atMs)
+  assert.deepEqual(
+    copy?.mountedBy.map(({ serviceName, target }) => `${serviceName} ${target}`),
+    ['shop_db /data'],
+  )
   for (const table of ['revisions', 'deployments', 'localVolumes', 'stacks', 'audit'] as const)
     assert.notEqual(view[table].list().length, 0, table)
+}
+
+/** Checks that a rollback could restore each stored spec. */
+function assertSpecs(view: View): void {
+  const specs = [
+    ...view.services.list().flatMap(listStoredSpecs),
+    ...view.revisions.list().map(({ spec }) => spec),
+    ...view.deployments.list().flatMap(({ services }) => services),
+  ]
+  for (const { Labels } of specs) checkLabels('service', Labels)
+}
+
+/** Checks the image of the stack `tools`, which the recordings of cluster versions 1 and 2 lack. */
+function assertImages(view: View, directory: string): void {
+  const images = view.localImages.list()
+  assert.equal(images.length, view.services.countBy('stack', 'tools'))
+  for (const { id, storedOn } of images) {
+    assert.notDeepEqual(storedOn, [])
+    for (const nodeId of storedOn) {
+      const hostname = view.nodes.get(nodeId)?.description?.Hostname ?? assert.fail(nodeId)
+      const blobs = new BlobStore(
+        { ...realEnv, files: systemFiles },
+        join(directory, hostname, 'swarm/images'),
+      )
+      assert.notEqual(blobs.find(id), undefined, hostname)
+    }
+  }
 }

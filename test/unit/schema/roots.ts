@@ -29,6 +29,14 @@ import type { doctorCall } from '../../../src/wire/calls/doctor-call.js'
 import type { portsCall } from '../../../src/wire/calls/ports-call.js'
 import type { engineCalls } from '../../../src/wire/calls/engine-call.js'
 import type * as managerCalls from '../../../src/wire/calls/manager-calls.js'
+import type { SwarmEvent } from '../../../src/manager/events/event.js'
+import type { BackupManifest } from '../../../src/node/backup/format.js'
+import type { SavedNodeState } from '../../../src/node/membership/state-file.js'
+import type { WitnessState } from '../../../src/node/roles/witness-directory.js'
+import type { WitnessContent } from '../../../src/raft/bucket/object.js'
+import type { MembershipChange } from '../../../src/raft/core/membership.js'
+import type { RaftMembership } from '../../../src/raft/core/types.js'
+import type { FileSchema as WitnessVoteSchema } from '../../../src/raft/log/witness-log.js'
 
 type Calls<T> = {
   [K in keyof T]: T[K] extends (...args: infer A) => Promise<infer R> ? { args: A; result: R } : never
@@ -40,12 +48,23 @@ type NodeCalls<T extends Record<string, Record<'request' | 'reply', { schema: TS
   }
 }
 
-/** The types of all data that one node writes and another one reads. */
+/** The types of all data that one node writes and another one, or a later build, reads. */
 export interface Roots {
   log: {
     tables: Tables
     actions: { [Op in Action['op']]: keyof Extract<Action, { op: Op }> }
     member: MemberContext
+  }
+  /** The files and rows that a node cannot rebuild. */
+  saved: {
+    backup: BackupManifest
+    bucketVote: WitnessContent
+    event: SwarmEvent
+    membership: RaftMembership
+    membershipChange: MembershipChange
+    node: SavedNodeState
+    witness: WitnessState
+    witnessVote: Static<typeof WitnessVoteSchema>
   }
   wire: {
     agent: AgentMessage
