@@ -17,7 +17,7 @@ import { createStrayLockLoop } from './data/lock-loop.js'
 import { createDataMarkLoop } from './data/mark-loop.js'
 import { createDataSearchLoop } from './data/search-loop.js'
 import { createDeploymentLoop } from './deployments/deployment-loop.js'
-import { initCheck } from './deployments/init-check.js'
+import { checkInit } from './deployments/init-check.js'
 import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
@@ -455,7 +455,7 @@ export class Manager implements ManagerContext {
       ),
       createDeploymentLoop(
         (...request) => this.logs(...request),
-        [initCheck(this.view), ...parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])],
+        [checkInit, ...parts.flatMap((part) => part.deploymentCheck ?? [])],
         parts,
       ),
       createRetiredFilesLoop,

@@ -29,11 +29,8 @@ import type { TryKey } from '../env/error-boundary.js'
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
-  /**
-   * Returns an extra check that helps decide whether a stack's deployment has worked. Called once per term of
-   * leadership.
-   */
-  deploymentCheck?(manager: ManagerContext): DeploymentCheck
+  /** An extra check that helps decide whether a stack's deployment has worked. */
+  readonly deploymentCheck?: DeploymentCheck
   /**
    * Starts work that runs on every manager, whether it leads or not.
    * @returns a function that ends the work, and never rejects.

@@ -57,8 +57,10 @@ function listTimes(table: TableName, object: Tables[TableName]): readonly (numbe
     }
     case 'nodes':
       return [(object as Tables['nodes']).status.sinceMs]
-    case 'services':
-      return [(object as Tables['services']).rebalanceRequestedMs]
+    case 'services': {
+      const { rebalanceRequestedMs, probe } = object as Tables['services']
+      return [rebalanceRequestedMs, probe?.failingSinceMs]
+    }
     default:
       return []
   }

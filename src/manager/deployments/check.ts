@@ -1,13 +1,16 @@
 // The extension point through which other parts of Skep can fail a deployment although its tasks are healthy.
 // `init-check.ts` is an example.
 import type { DeploymentCause } from '../../model/stacks/deployment.js'
-import type { Deployment, Service } from '../../model/objects.js'
+import type { Service } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import type { Attempted } from '../policy/deployments.js'
 
-/** The input of a check: a deployment, and the services to check. The tasks of these services are healthy. */
-export interface StableDeployment {
-  readonly deployment: Deployment
-  readonly services: readonly Service[]
-  /** For how long the checks of these services have been failing under this leader. */
+/** The input of a check: a deployment, and one of its services, whose tasks are healthy. */
+export interface CheckedService {
+  readonly view: View
+  readonly deployment: Attempted
+  readonly service: Service
+  /** How long ago a check first objected to the service. */
   readonly checkedForMs: number
 }
 
@@ -20,9 +23,9 @@ export interface CheckFailure {
 /**
  * Lets a feature object to a deployment whose tasks are healthy, for example because a site responds only with errors.
  * A deployment is done when no check objects. After a failure, the leader keeps calling the checks to learn when the
- * stack is repaired. A check must set its own timeout.
+ * stack is repaired.
+ *
+ * A check reads only the store. If it needs a new observation, it returns `pending`. The deployment's entry for the
+ * service then gets `checkedSinceMs`, which the feature's control loop takes as a request.
  */
-export type DeploymentCheck = (
-  trial: StableDeployment,
-  signal: AbortSignal,
-) => Promise<CheckFailure | undefined>
+export type DeploymentCheck = (checked: CheckedService) => CheckFailure | 'pending' | undefined

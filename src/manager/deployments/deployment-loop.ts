@@ -2,25 +2,20 @@
 // superseded. A deployment is done when its tasks are healthy (`verdict.ts`) and the additional checks pass
 // (`check.ts`). After a failure, the loop keeps watching the stack until it works again.
 import { isDeepStrictEqual } from 'node:util'
-import type { DeploymentCause } from '../../model/stacks/deployment.js'
+import type { Attempt, DeploymentCause } from '../../model/stacks/deployment.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import type { ControlPart } from '../control/context.js'
 import { prune, pruneToFreeResources } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { withLastLines, type ReadLogs } from '../orchestrator/first-failure-loop.js'
-import {
-  listDeployedServices,
-  findOpenDeployment,
-  storeVerdict,
-  type Attempted,
-} from '../policy/deployments.js'
+import { findOpenDeployment, storeVerdict, type Attempted } from '../policy/deployments.js'
 import { settleDisplaced } from './bring-back.js'
-import type { DeploymentCheck, CheckFailure } from './check.js'
+import type { DeploymentCheck } from './check.js'
 import type { ReleaseVerdict } from './service-verdict.js'
 import { planStopAgain, stopAgain } from './stop-again.js'
 import { halt } from './halt.js'
-import { ReleaseChecks, undoRegressions } from './release-checks.js'
+import { listRegressions, reviewDeployment, undoRegressions, type Review } from './release-checks.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 import { listWatchedServices, markStable, runsStably } from './stable.js'
 
@@ -34,7 +29,6 @@ interface OpenAttempt {
   readonly id: string
   /** Cluster time. */
   readonly startedAtMs: number
-  readonly checks: ReleaseChecks
 }
 
 /** Runs `change` in a transaction, with the verdict computed again. Does nothing if the attempt has changed. */
@@ -68,7 +62,6 @@ export function createDeploymentLoop(
       open.set(stack, {
         id: latest.id,
         startedAtMs: latest.attempt.startedAtMs,
-        checks: new ReleaseChecks(latest, checks),
       })
       queue.add(latest.id)
     }
@@ -77,8 +70,6 @@ export function createDeploymentLoop(
       const deployment = findOpenDeployment(view, view.deployments.get(id)?.stack)
       if (deployment === undefined) return
       const { stack, attempt } = deployment
-      const tracked = open.get(stack)
-      if (tracked === undefined) return
       const write: Write = (change) =>
         store.update((tx) => {
           const isSameAttempt = isDeepStrictEqual(findOpenDeployment(tx, stack)?.attempt, attempt)
@@ -97,9 +88,15 @@ export function createDeploymentLoop(
       if (watched.length > 0) queue.addAfter(id, getCheckIntervalMs(deployment))
 
       const verdict = judge(view, deployment, clock.nowMs())
-      if (verdict.state === 'done') return checkHealthy(deployment, tracked.checks, write, signal)
-      if (verdict.state === 'running') queue.addAfter(id, getCheckIntervalMs(deployment))
-      if (attempt.state !== 'running') return checkUntried(deployment, tracked.checks, write, signal)
+      if (!('cause' in verdict)) queue.addAfter(id, getCheckIntervalMs(deployment))
+
+      const reviewIn = (state: View, latest: ReleaseVerdict) =>
+        reviewDeployment(state, deployment, latest, checks, clock.nowMs())
+      const review = reviewIn(view, verdict)
+      if (watched.length > 0 && review.failures.length > 0) queue.addAfter(id, checkEveryMs.running)
+      if (planChecks(view, deployment, verdict, review) !== undefined)
+        return write((tx, latest) => planChecks(tx, deployment, latest, reviewIn(tx, latest))?.(tx))
+      if (verdict.state === 'done' || attempt.state !== 'running') return
 
       // The deployment has just failed, or was superseded.
       if ('cause' in verdict) {
@@ -115,50 +112,6 @@ export function createDeploymentLoop(
       await write((tx, latest) => {
         if (latest.state === 'running') pruneToFreeResources(tx, deployment)
       })
-    }
-
-    /** Runs the checks on a deployment whose tasks are all healthy, and stores their result. */
-    async function checkHealthy(
-      deployment: Attempted,
-      releases: ReleaseChecks,
-      write: Write,
-      signal: AbortSignal,
-    ): Promise<void> {
-      const pauseMs = getCheckIntervalMs(deployment)
-      queue.addAfter(deployment.id, pauseMs)
-      if (releases.wasAskedWithin(pauseMs, clock.nowMs())) return
-      const failures = await releases.ask(
-        deployment,
-        listDeployedServices(view, deployment),
-        clock.nowMs(),
-        signal,
-      )
-      await write((tx, { state }) => {
-        if (state !== 'done') return
-        const hasRolledBack = undoRegressions(tx, deployment, failures)
-        // The verdict then waits until the previous release runs again.
-        if (hasRolledBack) return
-        const worst = failures.find((failure) => failure.isFinal) ?? failures[0]
-        storeResult(tx, deployment, worst)
-      })
-    }
-
-    /**
-     * Runs the checks on the services of a failed deployment that have no result yet. The image that crashed a worker
-     * may also have broken a site, which must then roll back too.
-     */
-    async function checkUntried(
-      deployment: Attempted,
-      releases: ReleaseChecks,
-      write: Write,
-      signal: AbortSignal,
-    ): Promise<void> {
-      const untried = releases.listUntried(view, clock.nowMs())
-      if (untried.length === 0) return
-      queue.addAfter(deployment.id, checkEveryMs.running)
-      if (releases.wasAskedWithin(checkEveryMs.running, clock.nowMs())) return
-      const failures = await releases.ask(deployment, untried, clock.nowMs(), signal)
-      await write((tx) => undoRegressions(tx, deployment, failures))
     }
 
     const stacks = new Set(view.deployments.unsorted().map(({ stack }) => stack))
@@ -194,18 +147,33 @@ function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict
   return judgeRepair(view, deployment, nowMs)
 }
 
-/** Stores the result of the additional checks for a deployment whose tasks are healthy. */
-function storeResult(tx: Tx, deployment: Attempted, failure: CheckFailure | undefined): void {
+/** Returns the write that follows from the additional checks, if any. */
+function planChecks(
+  view: View,
+  deployment: Attempted,
+  verdict: ReleaseVerdict,
+  review: Review,
+): ((tx: Tx) => void) | undefined {
   const { id, attempt } = deployment
-  if (attempt.state !== 'running') {
-    if (failure === undefined) tx.update('deployments', id, { attempt: { ...attempt, isRepaired: true } })
-  } else if (failure === undefined) {
-    storeVerdict(tx, deployment, { state: 'done', pruned: prune(tx, deployment) })
-  } else if (failure.isFinal) {
-    end(tx, deployment, 'failed', failure.cause)
-  } else if (!isDeepStrictEqual(attempt.cause, failure.cause)) {
-    tx.update('deployments', id, { attempt: { ...attempt, cause: failure.cause } })
+  const { failures, isPending, entries } = review
+  const amend = (changes: Partial<Attempt>) => (tx: Tx) =>
+    void tx.update('deployments', id, { attempt: { ...attempt, ...changes } })
+
+  // The verdict then waits until the previous release runs again.
+  const regressions = listRegressions(view, deployment, review)
+  if (regressions.length > 0) return (tx) => undoRegressions(tx, regressions)
+
+  const isJudged = verdict.state === 'done' && !isPending
+  if (isJudged && failures.length === 0) {
+    if (attempt.state !== 'running') return amend({ isRepaired: true })
+    return (tx) => storeVerdict(tx, deployment, { state: 'done', pruned: prune(tx, deployment) })
   }
+  const worst = failures.find(({ isFinal }) => isFinal) ?? failures[0]
+  if (isJudged && worst !== undefined && attempt.state === 'running') {
+    if (worst.isFinal) return (tx) => end(tx, deployment, 'failed', worst.cause)
+    if (!isDeepStrictEqual(attempt.cause, worst.cause)) return amend({ cause: worst.cause })
+  }
+  return isDeepStrictEqual(entries, attempt.services) ? undefined : amend({ services: entries })
 }
 
 function end(tx: Tx, deployment: Attempted, state: 'failed' | 'superseded', cause: DeploymentCause): void {

@@ -1,123 +1,100 @@
 // Runs the additional checks (`DeploymentCheck`) on the healthy services of one deployment, and rolls back a site (a
 // service behind the HTTP proxy) whose new version responds only with errors.
-import { mapLimit } from '../../env/map-limit.js'
 import type { Service } from '../../model/objects.js'
 import { isSite } from '../../model/services/sites.js'
 import { getReleases } from '../../model/services/releases.js'
+import type { Attempt, DeploymentCause } from '../../model/stacks/deployment.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import { failUpdate, mayRollBack } from '../orchestrator/update/failure.js'
-import { listDeployedServices, hasChanged, type Attempted } from '../policy/deployments.js'
+import { hasChanged, type Attempted } from '../policy/deployments.js'
 import type { CheckFailure, DeploymentCheck } from './check.js'
-import { judgeService } from './service-verdict.js'
+import { judgeService, type ReleaseVerdict } from './service-verdict.js'
+import { isWatched } from './stable.js'
 
-/** How many services are checked at the same time. A node accepts only a few concurrent probes. */
-const servicesAtOnce = 2
-
-interface ServiceFailure extends CheckFailure {
-  /** Whether the deployment has changed the service, and this is the first result for its release. */
-  readonly isNew: boolean
+/** What the checks say about a deployment. */
+export interface Review {
+  readonly failures: readonly CheckFailure[]
+  /** Whether a check has yet to get the observation that it needs. */
+  readonly isPending: boolean
+  /** The new value of `Attempt.services`, in which only `checkedSinceMs` may differ. */
+  readonly entries: Attempt['services']
 }
 
 /**
- * Runs the checks for one deployment, and remembers which of the changed services have been checked. That is kept only
- * in memory. So if the leader changes after the deployment has failed, the new leader rolls back no further services.
+ * Runs the checks on the services that are ready for them. It reads only the store, so a new leader goes on.
+ * @param verdict what the deployment's tasks say.
+ * @param nowMs cluster time.
  */
-export class ReleaseChecks {
-  /** The deployment as it was when this leader first saw it. */
-  readonly #begun: Attempted
-  readonly #checks: readonly DeploymentCheck[]
-  /** The names of the services that the deployment has changed, and whose checks have no final result yet. */
-  readonly #untried = new Set<string>()
-  /** When each service was first checked, by its name. All times are cluster time. */
-  readonly #firstMs = new Map<string, number>()
-  #lastMs = -Infinity
+export function reviewDeployment(
+  view: View,
+  deployment: Attempted,
+  { state }: ReleaseVerdict,
+  checks: readonly DeploymentCheck[],
+  nowMs: number,
+): Review {
+  const failures: CheckFailure[] = []
+  let isPending = false
+  const entries = deployment.attempt.services.map(({ checkedSinceMs, ...entry }) => {
+    // While the deployment runs, its checks begin when all services are healthy. A site may need any of them.
+    const hasBegun = checkedSinceMs !== undefined || deployment.attempt.state !== 'running'
+    if (state !== 'done' && !hasBegun) return entry
+    const [service] = view.services.by('name', entry.name.toLowerCase())
+    if (service === undefined || getStackName(service) !== deployment.stack) return entry
+    if (state !== 'done' && !isReadyAlone(view, deployment, service, nowMs)) return entry
 
-  constructor(deployment: Attempted, checks: readonly DeploymentCheck[]) {
-    this.#begun = deployment
-    this.#checks = checks
-    if (deployment.attempt.state !== 'running') return
-    for (const { name } of deployment.attempt.services)
-      if (hasChanged(deployment, name)) this.#untried.add(name)
-  }
-
-  /**
-   * Lists the healthy services that have no result yet. Skips a service while one of its dependencies does not serve,
-   * because a site is not to blame for errors while its database is down.
-   */
-  listUntried(view: View, nowMs: number): readonly Service[] {
-    const serves = (service: Service) => hasReached(view, service, 'serving', nowMs)
-    return listDeployedServices(view, this.#begun).filter(
-      (service) =>
-        this.#untried.has(service.spec.Name) &&
-        judgeService(view, service, nowMs).state === 'done' &&
-        listRelatedServices(view, [service], 'dependencies').every(serves),
+    const sinceMs = checkedSinceMs ?? nowMs
+    const results = checks.flatMap(
+      (check) => check({ view, deployment, service, checkedForMs: nowMs - sinceMs }) ?? [],
     )
-  }
-
-  wasAskedWithin(periodMs: number, nowMs: number): boolean {
-    return nowMs - this.#lastMs < periodMs
-  }
-
-  /** Runs the checks on these services. Returns at most one failure for each. */
-  async ask(
-    deployment: Attempted,
-    services: readonly Service[],
-    nowMs: number,
-    signal: AbortSignal,
-  ): Promise<readonly ServiceFailure[]> {
-    this.#lastMs = nowMs
-    const results = await Promise.all(
-      mapLimit(services, servicesAtOnce, (service) => this.#checkService(deployment, service, nowMs, signal)),
-    )
-    return results.filter((failure) => failure !== undefined)
-  }
-
-  /** Runs all checks on one service. Returns its worst failure, if any. */
-  async #checkService(
-    deployment: Attempted,
-    service: Service,
-    nowMs: number,
-    signal: AbortSignal,
-  ): Promise<ServiceFailure | undefined> {
-    const { Name } = service.spec
-    const isNew = this.#untried.has(Name)
-    const firstMs = this.#firstMs.get(Name) ?? nowMs
-    this.#firstMs.set(Name, firstMs)
-    const trial = {
-      deployment: isNew ? this.#begun : deployment,
-      services: [service],
-      checkedForMs: nowMs - firstMs,
+    for (const result of results) {
+      if (result === 'pending') isPending = true
+      else failures.push(result)
     }
-    const results = await Promise.all(this.#checks.map((check) => check(trial, signal)))
-    signal.throwIfAborted()
-
-    const failures = results.filter((result) => result !== undefined)
-    const failure = failures.find(({ isFinal }) => isFinal) ?? failures[0]
-    const hasResult = failure === undefined || failure.isFinal
-    if (hasResult && deployment.attempt.state !== 'running') this.#untried.delete(Name)
-    if (failure !== undefined) return { ...failure, isNew }
-    this.#firstMs.delete(Name)
-    return undefined
-  }
+    return results.length === 0 && checkedSinceMs === undefined
+      ? entry
+      : { ...entry, checkedSinceMs: sinceMs }
+  })
+  return { failures, isPending, entries }
 }
 
 /**
- * Fails the update of each site whose new release responds only with errors, which normally rolls it back.
- * @returns whether there was such a site.
+ * Whether a new release can be checked although another service has failed. The image that crashed a worker may also
+ * have broken a site. But a site is not to blame for errors while its database is down.
  */
-export function undoRegressions(tx: Tx, deployment: Attempted, failures: readonly ServiceFailure[]): boolean {
-  let hasUndone = false
-  for (const { cause, isFinal, isNew } of failures) {
-    const [service] = tx.services.by('name', cause.serviceName.toLowerCase())
-    if (!isNew || !isFinal || cause.kind !== 'site' || service === undefined) continue
-    if (!hasBetterRelease(tx, deployment, service)) continue
+function isReadyAlone(view: View, deployment: Attempted, service: Service, nowMs: number): boolean {
+  if (!isWatched(view, deployment, service) || judgeService(view, service, nowMs).state !== 'done')
+    return false
+  const dependencies = listRelatedServices(view, [service], 'dependencies')
+  return dependencies.every((dependency) => hasReached(view, dependency, 'serving', nowMs))
+}
+
+/** Lists the failures of sites whose new release responds only with errors, and that have a better one. */
+export function listRegressions(
+  view: View,
+  deployment: Attempted,
+  { failures }: Review,
+): readonly DeploymentCause[] {
+  return failures.flatMap(({ cause, isFinal }) => {
+    const [service] = view.services.by('name', cause.serviceName.toLowerCase())
+    if (!isFinal || cause.kind !== 'site' || service === undefined) return []
+    const isNew =
+      deployment.attempt.state === 'running'
+        ? hasChanged(deployment, cause.serviceName)
+        : isWatched(view, deployment, service)
+    return isNew && hasBetterRelease(view, deployment, service) ? [cause] : []
+  })
+}
+
+/** Fails the update of each site that `listRegressions` names, which normally rolls it back. */
+export function undoRegressions(tx: Tx, causes: readonly DeploymentCause[]): void {
+  for (const cause of causes) {
     const reason = `because ${cause.text}`
-    failUpdate(tx, service, cause, { reason, rollbackReason: reason })
-    hasUndone = true
+    for (const service of tx.services.by('name', cause.serviceName.toLowerCase()))
+      failUpdate(tx, service, cause, { reason, rollbackReason: reason })
   }
-  return hasUndone
 }
 
 /** Whether a rollback can be expected to end the site's errors. */

@@ -11,9 +11,11 @@ import { hasNamedRelease } from '../releases/deployed.js'
 
 /** Lists the services that the deployment still answers for, and that have the spec that it gave them. */
 export function listWatchedServices(view: View, deployment: Attempted): readonly Service[] {
-  return listDeployedServices(view, deployment).filter(
-    (service) => answersFor(deployment, service.spec.Name) && hasNamedRelease(view, deployment, service),
-  )
+  return listDeployedServices(view, deployment).filter((service) => isWatched(view, deployment, service))
+}
+
+export function isWatched(view: View, deployment: Attempted, service: Service): boolean {
+  return answersFor(deployment, service.spec.Name) && hasNamedRelease(view, deployment, service)
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { DeploymentCause } from '../stacks/deployment.js'
 import type { CronStatus } from '../services/cron.js'
 import type { Dependency } from '../stacks/dependencies.js'
-import type { SiteOutage } from '../services/sites.js'
+import type { SiteOutage, ProbeRecord } from '../services/sites.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, WithName } from '../spec/index.js'
 import type { UpdateState } from '../services/update-state.js'
 import type { Meta } from './meta.js'
@@ -49,6 +49,7 @@ export interface Service extends Meta, Release {
   /** The URLs of a site that responded to the leader's last probe with 5xx. */
   readonly errorResponses?: readonly { readonly url: string; readonly status: number }[]
   readonly outage?: SiteOutage
+  readonly probe?: ProbeRecord
   /** Set if `skep deploy` has deployed the service. */
   readonly compose?: ComposeService
   /** The `depends_on` entries from the service's Compose file. */

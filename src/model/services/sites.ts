@@ -192,6 +192,18 @@ export interface SiteOutage {
   readonly hasFailedDeployment?: true
 }
 
+/** What the leader saw when it last probed a site for a deployment. */
+export interface ProbeRecord {
+  /** The request that this answers: the `checkedSinceMs` of the deployment's entry for the site. */
+  readonly requestMs: number
+  readonly specVersion: number
+  readonly responses: readonly { readonly url: string; readonly status?: number; readonly fault?: string }[]
+  /** Since when each probe has found a fault, in cluster time. */
+  readonly failingSinceMs?: number
+  /** Set once that has lasted long enough to fail a release. */
+  readonly isLasting?: true
+}
+
 export const formatOutage = ({ response }: SiteOutage): string =>
   response === undefined ? 'most requests end with 5xx' : `${response.url} answers with ${response.status}`
 

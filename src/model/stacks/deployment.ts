@@ -100,6 +100,8 @@ export interface Attempt {
     readonly isChanged: boolean
     /** Set once that spec has run stably while the deployment was still open. See `answersFor`. */
     readonly wasStable?: true
+    /** Since when the service has been healthy, if a check has objected to it or asked for a probe. Cluster time. */
+    readonly checkedSinceMs?: number
   }[]
   readonly pruned: readonly Pruned[]
   /** The names of the services that were removed first, because new ones needed their ports, routes or data. */

@@ -14,7 +14,7 @@ import {
   findProxyWarnings,
 } from './problems.js'
 import { createRetirementLoop } from './retirement-loop.js'
-import { createSiteCheck } from './site-check.js'
+import { checkSite } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
 import { listAccessRuleWarnings } from './access-rules.js'
 import { readTraffic } from './traffic.js'
@@ -33,7 +33,7 @@ export const httpsOnManager: ManagerPart = {
   admitService: admitSite,
   secretUsers: listSitesWithSecret,
   updateWarnings: listAccessRuleWarnings,
-  deploymentCheck: createSiteCheck,
+  deploymentCheck: checkSite,
   readTraffic,
   siteSource: (view, tryKey) => new SiteFeed(view, tryKey),
   findInSwarm: (facts) => ({

@@ -5,7 +5,13 @@ import { errorText } from '../../../model/errors.js'
 import { getHostname, type Node, type Service } from '../../../model/objects.js'
 import { listLiveReleases } from '../../../model/services/releases.js'
 import { isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
-import { parseRoutes, formatSiteUrl, type SiteOutage, type UrlPrefix } from '../../../model/services/sites.js'
+import {
+  parseRoutes,
+  formatSiteUrl,
+  type SiteOutage,
+  type ProbeRecord,
+  type UrlPrefix,
+} from '../../../model/services/sites.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -71,12 +77,16 @@ export function listUrls(service: Service): readonly string[] {
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
   workingUrls.includes(url) || outage?.response?.url === url
 
-/** Stores which routes have worked or failed, and the outage, unless the service has changed since it was `probed`. */
+/**
+ * Stores which routes have worked or failed, and the outage, unless the service has changed since it was `probed`.
+ * @param seen the result for a deployment, if one has asked for the probe.
+ */
 export function recordResponses(
   tx: Tx,
   probed: Service,
   responses: readonly ProbeResponse[],
   outage: SiteOutage | undefined,
+  seen?: ProbeRecord,
 ): void {
   const service = tx.services.get(probed.id)
   if (service?.specVersion !== probed.specVersion) return
@@ -90,5 +100,7 @@ export function recordResponses(
   if (!isDeepStrictEqual(errorResponses, service.errorResponses ?? []))
     tx.update('services', id, { errorResponses })
 
-  if (outage !== probed.outage) tx.update('services', id, { outage })
+  if (!isDeepStrictEqual(outage, probed.outage)) tx.update('services', id, { outage })
+  if (seen !== undefined && !isDeepStrictEqual(seen, service.probe))
+    tx.update('services', id, { probe: seen })
 }

@@ -1,114 +1,121 @@
-import type { DeploymentCheck, CheckFailure } from '../../../manager/deployments/check.js'
-import type { ManagerContext } from '../../../manager/part.js'
-import { hasChanged } from '../../../manager/policy/deployments.js'
+// Decides what the probes of a site (a service with the label `skep.http`) mean for a deployment. `outage-loop.ts` sends
+// them. Unchanged sites are probed too, because a change to their database can break them. Does no I/O.
+import type { CheckFailure, DeploymentCheck } from '../../../manager/deployments/check.js'
+import { isWatched } from '../../../manager/deployments/stable.js'
+import { hasChanged, type Attempted } from '../../../manager/policy/deployments.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
-import type { Deployment, Service } from '../../../model/objects.js'
-import {
-  isSite,
-  isUnavailable,
-  parseRoutes,
-  formatSiteUrl,
-  type SiteOutage,
-} from '../../../model/services/sites.js'
+import type { Service } from '../../../model/objects.js'
+import { isSite, isUnavailable, type SiteOutage, type ProbeRecord } from '../../../model/services/sites.js'
+import type { View } from '../../../store/schema.js'
 import { explainsError, newOutage, outageId, warmUpMs } from './outage.js'
-import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
-import { listSiteStates } from './problems.js'
+import { isError, mustWork, works, type ProbeResponse } from './probe.js'
 
 /** How long a site may respond only with errors before its release has failed. Its visitors get those errors too. */
 const errorsMs = 15_000
 
 /**
- * Returns the check that a deployment runs on its sites (services with the label `skep.http`). It probes each route
- * through the proxies, and fails while a route does not reach its tasks, or responds with 5xx.
- * A failure with `isFinal` fails the deployment, and any other makes it wait. A site that only says that it is
- * unavailable is never final. Unchanged sites are probed too, because a change to their database can break them.
+ * Objects while a route of a site does not reach its tasks, or responds with 5xx. A site that only says that it is
+ * unavailable makes the deployment wait, and never fails it.
  */
-export function createSiteCheck({
-  env,
-  store,
-  getCallee,
-}: Pick<ManagerContext, 'env' | 'store' | 'getCallee'>): DeploymentCheck {
-  const { view } = store
-  const isAccepted = (service: Service) =>
-    getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
+export const checkSite: DeploymentCheck = ({ view, deployment, service }) => {
+  const { spec, probe, specVersion } = service
+  if (!isSite(spec.Labels)) return undefined
+  const failure = (text: string, isFinal: boolean): CheckFailure => ({
+    cause: { kind: 'site', serviceName: spec.Name, text },
+    isFinal,
+  })
+  if (isLeftToOutage(view, deployment, service))
+    return isExcused(view, deployment, service) ? undefined : failure('its site still fails', true)
 
-  /** Skips routes without tasks or without a proxy, because the status already reports those. */
-  async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly ProbeResponse[]> {
-    const { Labels } = service.spec
-    const served = listSiteStates({ view, unixMs: env.nowMs() }, service)
-      .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
-      .map(({ url }) => url)
-    const responses = []
-    for (const route of parseRoutes(Labels).filter((route) =>
-      served.includes(formatSiteUrl(route, Labels)),
-    )) {
-      responses.push(await probe(view, getCallee, service, route))
-      signal.throwIfAborted()
-    }
-    return responses
-  }
+  const requestMs = findProbeRequest(view, deployment, service)
+  if (probe === undefined || probe.requestMs !== requestMs || probe.specVersion !== specVersion)
+    return 'pending'
+  const bad = findUnexcused(view, deployment, service, probe.responses)
+  if (bad === undefined) return undefined
+  if (bad.fault !== undefined) return failure(`${bad.url} does not reach it: ${bad.fault}`, false)
+  const isFinal = probe.isLasting === true && !isUnavailable(bad.status)
+  const hint =
+    isFinal && !service.workingUrls?.includes(bad.url) ? '. If that is normal, acknowledge the problem' : ''
+  return failure(`${bad.url} answers with ${bad.status}${hint}`, isFinal)
+}
 
-  return async ({ deployment, services, checkedForMs }, signal) => {
-    async function check(service: Service): Promise<CheckFailure | undefined> {
-      const { outage, spec } = service
-      const failure = (text: string, isFinal: boolean): CheckFailure => ({
-        cause: { kind: 'site', serviceName: spec.Name, text },
-        isFinal,
-      })
-      const isExcused = isAccepted(service) || isUnrelated(service, deployment)
-      // Once the deployment's attempt has ended, the outage loop probes a site with an outage.
-      if (outage !== undefined && deployment.attempt?.state !== 'running')
-        return isExcused ? undefined : failure('its site still fails', true)
-      const responses = await probeRoutes(service, signal)
-      const seemsToWork = responses.some(works) || declaresHealthCheck(service)
-      const bad = responses.filter(
-        (response) =>
-          response.fault !== undefined ||
-          (isError(response) && (!seemsToWork || mustWork(service, response.url))),
-      )
-      const first = bad.find(
-        (response) => !(isError(response) && explainsError(outage, response) && isExcused),
-      )
-      const hasWorked = first !== undefined && service.workingUrls?.includes(first.url) === true
-      const hasErrors = first !== undefined && first.fault === undefined && !isUnavailable(first.status)
-      const isFinal = hasErrors && checkedForMs >= errorsMs
-      // A maintenance page (503) fails no deployment. But it becomes an outage, which a user can acknowledge.
-      const isOutage = isFinal || (first?.status === 503 && checkedForMs >= warmUpMs)
-      const blamed = (nowMs: number): SiteOutage => ({
-        ...(outage && explainsError(outage, first) ? outage : newOutage(nowMs, first)),
-        hasFailedDeployment: true,
-      })
-      const kept = bad.length > 0 ? outage : undefined
-      await store.update((tx) =>
-        recordResponses(tx, service, responses, isOutage ? blamed(tx.clusterMs) : kept),
-      )
-      if (first === undefined) return undefined
-      const hint = isFinal && !hasWorked ? '. If that is normal, acknowledge the problem' : ''
-      return failure(
-        first.fault
-          ? `${first.url} does not reach it: ${first.fault}`
-          : `${first.url} answers with ${first.status}${hint}`,
-        isFinal,
-      )
-    }
-    for (const service of services.filter(({ spec }) => isSite(spec.Labels))) {
-      const failure = await check(service)
-      if (failure !== undefined) return failure
-    }
-    return undefined
-  }
+/** Returns since when the deployment wants probes of the site, in cluster time. Undefined if it wants none. */
+export function findProbeRequest(view: View, deployment: Attempted, service: Service): number | undefined {
+  if (isLeftToOutage(view, deployment, service)) return undefined
+  return deployment.attempt.services.find(({ name }) => name === service.spec.Name)?.checkedSinceMs
+}
+
+/** Whether the deployment has ended, so that the site works again once its outage is over. */
+function isLeftToOutage(view: View, deployment: Attempted, service: Service): boolean {
+  return service.outage !== undefined && !awaitsResult(view, deployment, service)
+}
+
+/** Whether the site can still fail the deployment, or be rolled back by it. */
+export function awaitsResult(view: View, deployment: Attempted, service: Service): boolean {
+  return deployment.attempt.state === 'running' || isWatched(view, deployment, service)
+}
+
+interface Observation {
+  readonly requestMs: number
+  readonly responses: readonly ProbeResponse[]
+  /** Cluster time. */
+  readonly nowMs: number
+}
+
+/** Returns what to store after a probe for a deployment. */
+export function judgeProbe(
+  view: View,
+  deployment: Attempted,
+  service: Service,
+  { requestMs, responses, nowMs }: Observation,
+): { readonly probe: ProbeRecord; readonly outage: SiteOutage | undefined } {
+  const { specVersion, outage, probe: last } = service
+  const probe = { requestMs, specVersion, responses }
+  const bad = findUnexcused(view, deployment, service, responses)
+  if (bad === undefined) return { probe, outage: listBad(service, responses).length > 0 ? outage : undefined }
+
+  const isSameRequest = last?.requestMs === requestMs && last.specVersion === specVersion
+  const failingSinceMs = (isSameRequest ? last.failingSinceMs : undefined) ?? nowMs
+  const isLasting = nowMs - failingSinceMs >= errorsMs
+  const failing = { ...probe, failingSinceMs, ...(isLasting && { isLasting }) }
+  const hasErrors = bad.fault === undefined && !isUnavailable(bad.status)
+  // A maintenance page (503) fails no deployment. But it becomes an outage, which a user can acknowledge.
+  const isOutage = (hasErrors && isLasting) || (bad.status === 503 && nowMs - failingSinceMs >= warmUpMs)
+  if (!isOutage) return { probe: failing, outage }
+  const known = outage !== undefined && explainsError(outage, bad) ? outage : newOutage(nowMs, bad)
+  return { probe: failing, outage: { ...known, hasFailedDeployment: true } }
+}
+
+/** Lists the responses that show a fault. Some healthy applications always respond to one of their routes with 5xx. */
+function listBad(service: Service, responses: readonly ProbeResponse[]): readonly ProbeResponse[] {
+  const seemsToWork = responses.some(works) || declaresHealthCheck(service)
+  return responses.filter(
+    (response) =>
+      response.fault !== undefined ||
+      (isError(response) && (!seemsToWork || mustWork(service, response.url))),
+  )
+}
+
+/** Returns the first bad response that the deployment must answer for. */
+function findUnexcused(
+  view: View,
+  deployment: Attempted,
+  service: Service,
+  responses: readonly ProbeResponse[],
+): ProbeResponse | undefined {
+  const isKnown = (response: ProbeResponse) => isError(response) && explainsError(service.outage, response)
+  const bad = listBad(service, responses)
+  return isExcused(view, deployment, service) ? bad.find((response) => !isKnown(response)) : bad[0]
 }
 
 const declaresHealthCheck = ({ spec }: Service) =>
   (spec.TaskTemplate?.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE'
 
-/** Whether a site's outage began before this deployment, and the deployment does not change the site. */
-function isUnrelated(service: Service, deployment: Deployment): boolean {
-  const [{ outage }, { attempt }] = [service, deployment]
-  if (outage === undefined || attempt === undefined) return false
-  return (
-    !hasChanged(deployment, service.spec.Name) &&
-    outage.sinceMs < attempt.startedAtMs &&
-    !outage.hasFailedDeployment
-  )
+/** Whether a user has acknowledged the site's outage, or it began before a deployment that does not change the site. */
+function isExcused(view: View, deployment: Attempted, service: Service): boolean {
+  const { outage, spec } = service
+  if (outage === undefined) return false
+  if (getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service))) return true
+  const isOlder = outage.sinceMs < deployment.attempt.startedAtMs && !outage.hasFailedDeployment
+  return isOlder && !hasChanged(deployment, spec.Name)
 }

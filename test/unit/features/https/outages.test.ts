@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test'
 import { noVisits, probeCall, visitsCall } from '../../../../src/features/https/calls.js'
 import { createOutageLoop } from '../../../../src/features/https/manager/outage-loop.js'
 import { findOutageProblems, listSiteStates } from '../../../../src/features/https/manager/problems.js'
-import { createSiteCheck } from '../../../../src/features/https/manager/site-check.js'
+import { checkSite } from '../../../../src/features/https/manager/site-check.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { requireCluster } from '../../../../src/model/cluster/cluster-of.js'
 import type { Deployment } from '../../../../src/model/objects.js'
@@ -54,7 +54,7 @@ async function aSite(t: TestContext, status = 200) {
     tx.create('clusters', newObject(aCluster()))
     tx.create('nodes', newObject(aNode({ id: 'n', description: { Hostname: 'n' } })))
     for (const [id, labels] of Object.entries({
-      web: { 'skep.http': 'a.test:80' },
+      web: { 'skep.http': 'a.test:80', 'com.docker.stack.namespace': 'shop' },
       proxy: { 'skep.http.proxy': 'true' },
     })) {
       const running = {
@@ -98,21 +98,26 @@ async function aSite(t: TestContext, status = 200) {
     /** Returns the verdict on a deployment that has been checked for some seconds. */
     check: async (seconds: number, response: number, isChanged = false) => {
       now.status = response
-      const startedAtMs = store.clock.nowMs() - 1000 * seconds
+      const startedAtMs = store.clock.nowMs()
       const attempt = {
         id: '',
         state: 'running',
         startedAtUnixMs: 0,
         startedAtMs,
-        services: [{ name: 'web', isChanged }],
+        services: [{ name: 'web', isChanged, checkedSinceMs: startedAtMs }],
         pruned: [],
       } as const
-      const trial = {
+      const checked = {
+        view: store.view,
         deployment: { ...deployment, attempt },
-        services: [web()],
         checkedForMs: 1000 * seconds,
       }
-      const failure = await createSiteCheck({ env, store, getCallee })(trial, t.signal)
+      await store.update((tx) => tx.create('deployments', newObject(checked.deployment)))
+      assert.equal(checkSite({ ...checked, service: web() }), 'pending')
+      await runFor(env, 1000 * seconds + 600)
+      const failure = checkSite({ ...checked, service: web() })
+      await store.update((tx) => tx.remove('deployments', deployment.id))
+      assert.ok(failure !== 'pending')
       return failure ? `${failure.isFinal ? 'fails' : 'waits'}: ${failure.cause.text}` : 'passes'
     },
   }
@@ -167,7 +172,7 @@ test('a deployment fails if a working site keeps failing, and its repair ends th
   assert.equal(await check(14, 500), 'waits: https://a.test answers with 500')
   assert.equal(problem(), undefined)
   assert.equal(
-    await check(3600, 502),
+    await check(200, 502),
     'waits: https://a.test does not reach it: the proxy on n answers with 502',
   )
   assert.equal(await check(15, 500), 'fails: https://a.test answers with 500')
@@ -180,8 +185,8 @@ test('a new release of a working site fails after 15 s of errors, but never whil
   const { check } = await aSite(t)
   for (const [seconds, status] of [
     [14, 500],
-    [3600, 502],
-    [3600, 503],
+    [200, 502],
+    [200, 503],
   ] as const)
     assert.match(await check(seconds, status, true), /^waits/)
   assert.equal(await check(15, 500, true), 'fails: https://a.test answers with 500')

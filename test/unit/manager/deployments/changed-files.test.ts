@@ -25,10 +25,10 @@ function withData(image: string, more: ServiceSpec = {}, mount = volume): Servic
 }
 
 /** Fails the release `db:500` while its task runs, as the check of a site does. */
-const rejectSite: DeploymentCheck = ({ services }) => {
-  const isBroken = services.some(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Image === 'db:500')
+const rejectSite: DeploymentCheck = ({ service: { spec } }) => {
+  const isBroken = spec.TaskTemplate?.ContainerSpec?.Image === 'db:500'
   const cause = { kind: 'site', serviceName: 'db', text: 'it answers with 500' } as const
-  return Promise.resolve(isBroken ? { cause, isFinal: true } : undefined)
+  return isBroken ? { cause, isFinal: true } : undefined
 }
 
 async function openShop(t: TestContext, behaviours: Readonly<Record<string, Behaviour>>) {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { byText } from '../../../../src/env/order.js'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import type { TaskStatus } from '../../../../src/model/objects.js'
@@ -20,15 +19,13 @@ const needs = {
   restart: false,
 } as const
 
-/** Objects to the first site with a broken image. That is final after `patienceMs`. */
+/** Objects to each site with a broken image. That is final after `patienceMs`. */
 const objectsTo =
   (isBroken: (image: string) => boolean, patienceMs = 0): DeploymentCheck =>
-  ({ services, checkedForMs }) => {
-    const [bad] = services
-      .filter(({ spec }) => isBroken(spec.TaskTemplate?.ContainerSpec?.Image ?? ''))
-      .sort(byText(({ spec }) => spec.Name))
-    const cause = bad && ({ kind: 'site', serviceName: bad.spec.Name, text: 'it answers with 500' } as const)
-    return Promise.resolve(cause && { cause, isFinal: checkedForMs >= patienceMs })
+  ({ service: { spec }, checkedForMs }) => {
+    if (!isBroken(spec.TaskTemplate?.ContainerSpec?.Image ?? '')) return undefined
+    const cause = { kind: 'site', serviceName: spec.Name, text: 'it answers with 500' } as const
+    return { cause, isFinal: checkedForMs >= patienceMs }
   }
 const siteCheck = objectsTo((image) => image.endsWith(':500'), 15_000)
 
@@ -209,6 +206,21 @@ test('the status says so if the previous release fails too', async (t) => {
   shop.h.behaviours.set('web:1', { refuses: 'failed' })
   assert.equal(await shop.deploy([service('web:2')]), 'failed paused web')
   assert.match(shop.attempt().cause?.text ?? '', /; its previous release fails too, so the new one is back$/)
+})
+
+test('a new leader takes back a site with errors, after another service has failed the deployment', async (t) => {
+  const shop = await openShop(t, { 'worker:2': fails, 'web:500': { startMs: 20_000 } })
+  await shop.deploy([service('web:1', site), service('worker:1')])
+  assert.equal(
+    await shop.deploy([service('web:500', site), service('worker:2')]),
+    'failed rolled-back worker',
+  )
+  await shop.h.until('the new site', () => shop.running().includes('web:500'))
+  await shop.h.run(15_000)
+  await shop.h.changeLeader()
+  // The errors began under the old leader, and that time counts.
+  await shop.h.run(10_000)
+  assert.deepEqual(shop.running(), ['web:1', 'worker:1'])
 })
 
 for (const startMs of [100, 20_000])

@@ -238,7 +238,7 @@ test("a feature's check delays the verdict, fails it, and decides when the stack
   let isBroken = true
   const cause = { kind: 'site', serviceName: 'web', text: 'it answers 500' } as const
   const check: DeploymentCheck = ({ checkedForMs }) =>
-    Promise.resolve(isBroken ? { cause, isFinal: checkedForMs > 20_000 } : undefined)
+    isBroken ? { cause, isFinal: checkedForMs > 20_000 } : undefined
   const { h, begin, problems } = await openStack(t, {}, [check])
   const textsLater = () => h.run(20_000).then(() => problems().map(({ text }) => text))
   await begin([service('web:1')])
