@@ -5,7 +5,6 @@ import { test } from 'node:test'
 
 /** The files that match on the words of an error or a status, each with the program that has written those words. */
 const foreignTexts = {
-  'src/cli/compose/document.ts': 'the YAML parser',
   'src/cli/deploy/git-message.ts': 'Git',
   'src/cli/host/survivors.ts': 'OpenSSH',
   'src/client/daemon-client.ts': 'dockerd',
