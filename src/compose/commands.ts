@@ -3,9 +3,10 @@
 import { tryOr } from '../env/expected-errors.js'
 import { commandLine } from '../model/text/shell.js'
 import type { Layer } from './layer.js'
-import type { ComposeError } from './positions.js'
+import { withLocation, type ComposeError } from './positions.js'
 import { splitShellWords } from './shell-words.js'
-import { asMapping, asText, getMappingAt, isList, type Path, type Value } from './tree.js'
+import type { ProjectSize } from './size.js'
+import { asMapping, asText, getMappingAt, isList, type Mapping, type Path, type Value } from './tree.js'
 
 export interface CutCommand {
   readonly path: Path
@@ -18,13 +19,24 @@ export function splitCommand(value: Value): Value {
   return typeof value === 'string' ? (splitShellWords(value).words ?? value) : value
 }
 
-/** Lists the commands, entrypoints and hooks that `splitCommand` has left as strings. */
+/** Lists the commands, entrypoints and hooks that have a shell operator. */
 export function findCutCommands({ tree }: Pick<Layer, 'tree'>): readonly CutCommand[] {
-  const found: CutCommand[] = []
+  return listStringCommands(tree).flatMap((found) => {
+    const { operator } = splitShellWords(found.command)
+    return operator === undefined ? [] : [{ ...found, operator }]
+  })
+}
+
+/** Adds the words that the commands of a layer will be split into. @throws {ComposeError} */
+export function countCommandWords({ tree, positions }: Layer, size: ProjectSize): void {
+  for (const { path, command } of listStringCommands(tree))
+    withLocation(path, positions, () => size.add(splitShellWords(command).words?.length ?? 0, 0))
+}
+
+function listStringCommands(tree: Mapping): readonly Omit<CutCommand, 'operator'>[] {
+  const found: Omit<CutCommand, 'operator'>[] = []
   const add = (command: Value | undefined, ...path: Path) => {
-    if (typeof command !== 'string') return
-    const { operator = '' } = splitShellWords(command)
-    found.push({ path: ['services', ...path], command, operator })
+    if (typeof command === 'string') found.push({ path: ['services', ...path], command })
   }
   for (const [name, value] of Object.entries(getMappingAt(tree, 'services'))) {
     const service = asMapping(value)

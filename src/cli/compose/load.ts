@@ -1,7 +1,7 @@
 // Loads Compose files into one tree, as Docker Compose does: it interpolates variables, expands the short syntax,
 // resolves `include` and `extends`, and merges the files. A `Layer` is one file's tree, or the result of a merge.
 import { posix } from 'node:path'
-import { findCutCommands, refuseCutCommand } from '../../compose/commands.js'
+import { countCommandWords, findCutCommands, refuseCutCommand } from '../../compose/commands.js'
 import { type Layer, rewriteLayer, applyRules } from '../../compose/layer.js'
 import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { countPortRanges } from '../../compose/ports.js'
@@ -96,6 +96,7 @@ function loadDocuments(file: string, context: LoadContext): readonly Layer[] {
     )
     checkFile(layer)
     countPortRanges(layer, reader.size)
+    countCommandWords(layer, reader.size)
     const long = applyRules(layer, longForms)
     uses.noteExtends(long)
     for (const cut of findCutCommands(long)) cutCommands.set(cut.command, refuseCutCommand(cut, written))

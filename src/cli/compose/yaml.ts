@@ -40,7 +40,9 @@ function* parseSyntax(text: string, file: string, lines: LineCounter): Generator
   for (const token of new Lexer().lex(text)) {
     // YAML forbids this character, but the library accepts it.
     if (token.includes('\0')) throw refusal('has a NUL character: write YAML, in a UTF-8 file')
-    if (++tokens > limits.yamlTokens.max)
+    // The library splits a value of several lines into those, so each counts.
+    tokens += token === '\n' ? 1 : token.split('\n', limits.yamlTokens.max + 1).length
+    if (tokens > limits.yamlTokens.max)
       throw refusal(`exceeds the limit of ${formatLimit(limits.yamlTokens)}: split the file`)
     // Besides the levels, the stack holds the document, its top mapping and a scalar.
     if (parser.stack.length > limits.projectDepth.max + 3) throw refusal(describeTooDeep('YAML'))

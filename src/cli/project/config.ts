@@ -58,6 +58,7 @@ function formatComposeFile(model: ComposeModel, format: 'yaml' | 'json'): string
     return value
   }
   // Escape each `$`, so that the output is not interpolated a second time when it is loaded.
-  const json = JSON.stringify(model, omitLoaderKeys, 2).replaceAll('$', () => '$$')
+  // It works in pieces, because one replacement with millions of matches would fill the heap.
+  const json = JSON.stringify(model, omitLoaderKeys, 2).replaceAll(/.{1,65536}/gs, (piece) => piece.split('$').join('$$'))
   return format === 'json' ? `${json}\n` : yamlText(JSON.parse(json))
 }

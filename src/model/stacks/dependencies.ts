@@ -28,18 +28,21 @@ export function findCycle(
   dependenciesOf: (name: string) => readonly string[],
 ): readonly string[] | undefined {
   const done = new Set<string>()
-  const visit = (name: string, path: readonly string[]): readonly string[] | undefined => {
-    if (path.includes(name)) return [...path.slice(path.indexOf(name)), name]
+  const path: string[] = []
+  const visit = (name: string): readonly string[] | undefined => {
     if (done.has(name)) return undefined
-    done.add(name)
+    if (path.includes(name)) return [...path.slice(path.indexOf(name)), name]
+    path.push(name)
     for (const next of dependenciesOf(name)) {
-      const cycle = visit(next, [...path, name])
+      const cycle = visit(next)
       if (cycle !== undefined) return cycle
     }
+    path.pop()
+    done.add(name)
     return undefined
   }
   for (const name of names) {
-    const cycle = visit(name, [])
+    const cycle = visit(name)
     if (cycle !== undefined) return cycle
   }
   return undefined
