@@ -1,6 +1,8 @@
 import { formatLimit, limits, type InputLimit } from '../model/limits.js'
 import type { Layer } from './layer.js'
-import { getMappingAt, isList, isMapping, type Value } from './tree.js'
+import { withLocation } from './positions.js'
+import type { Project } from './project.js'
+import { getMappingAt, getValueAt, isList, isMapping, type Value } from './tree.js'
 
 /** Counts what a project has expanded to so far. A few lines of aliases or variables can stand for a billion values. */
 export class ProjectSize {
@@ -40,7 +42,32 @@ export function describeTooDeep(what: string): string {
 
 /** @throws {ComposeError} if the layer has too many services. */
 export function checkServiceCount({ tree, positions }: Layer): void {
-  if (Object.keys(getMappingAt(tree, 'services')).length <= limits.projectServices.max) return
+  const services = Object.values(getMappingAt(tree, 'services')).flatMap((service) => {
+    const hooks = getValueAt(service, ['pre_start'])
+    return isList(hooks) ? [service, ...hooks] : [service]
+  })
+  if (services.length <= limits.projectServices.max) return
   const text = `exceeds the limit of ${formatLimit(limits.projectServices)}: split the project`
   throw positions.error(text, ['services'])
+}
+
+/**
+ * Checks a project before it becomes specs, which the steps of a deployment compare with each other. Each `pre_start`
+ * hook becomes a copy of its service.
+ * @throws {ComposeError} beyond the limits.
+ */
+export function checkDeploymentSize({ model, positions }: Project): void {
+  const size = new ProjectSize()
+  let references = 0
+  for (const [key, service] of Object.entries(model.services)) {
+    const { depends_on: dependencies = {}, networks = {}, environment = {}, labels = {}, pre_start: hooks = [] } = service
+    const { links = [], volumes = [], secrets = [], configs = [] } = service
+    const lists = [Object.keys(dependencies), Object.keys(networks), links, volumes, secrets, configs]
+    references += (1 + hooks.length) * lists.reduce((sum, { length }) => sum + length, 0)
+    withLocation(['services', key], positions, () => {
+      if (references > limits.projectReferences.max)
+        throw new Error(`the project exceeds the limit of ${formatLimit(limits.projectReferences)}: split it`)
+      for (const _ of hooks) size.addValue([environment, labels])
+    })
+  }
 }

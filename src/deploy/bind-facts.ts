@@ -10,6 +10,7 @@ import { getMounts } from '../compose/files/binds.js'
 import { listPossibleNodePaths } from '../compose/files/project-paths.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { parseStoredConstraints, nodeMatches } from '../model/placement/constraint.js'
+import { getOrInsert } from '../env/maps.js'
 
 /** Read access to the files of the user's machine. */
 export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
@@ -104,8 +105,10 @@ export function collectBindFacts(
   { deployed, others }: KnownServices,
   leaveData: readonly string[],
 ): BindFacts {
+  const contents = new Map<string, PathContent>()
   return {
-    read: files.read,
+    // Many services may mount the same files.
+    read: (path) => getOrInsert(contents, path, () => files.read(path)),
     realPath: files.realPath,
     compare: (path, nodePath) => comparePath(api, files, path, nodePath),
     canRun: (nodeId, service) => canRun(api, nodeId, service),

@@ -10,6 +10,7 @@ import { stackLabel } from '../model/stacks/stack.js'
 import { filtersQuery, withMarkedLineBreaks } from '../client/daemon-client.js'
 import type { Project } from '../compose/project.js'
 import { unlessEngineFails } from './look-up-image.js'
+import { splitIntoChunks } from '../env/chunks.js'
 
 type Declaration = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
@@ -47,7 +48,8 @@ export async function checkExistingVolumes(
     const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
-    copies ??= await findCopies(api, nodeId, names)
+    // The names travel in a URL, whose length is limited.
+    copies ??= (await Promise.all(splitIntoChunks(names, 100).map((some) => findCopies(api, nodeId, some)))).flat()
 
     const hosts: Record<Verdict, string[]> = { conflict: [], unsure: [], same: [] }
     for (const copy of copies) {

@@ -35,7 +35,7 @@ export const limits = {
     max: 64,
     unit: 'levels',
   },
-  projectServices: { input: 'A project', max: 2000, unit: 'services' },
+  projectServices: { input: 'A project. Each `pre_start` hook counts too', max: 2000, unit: 'services' },
   projectValues: {
     input:
       'An expanded project. Each use of an alias, variable, env file, `extends` or `include` counts, and each port of a range',
@@ -43,6 +43,11 @@ export const limits = {
     unit: 'values',
   },
   projectText: { input: 'The text of those values', max: 16_000_000, unit: 'characters' },
+  projectReferences: {
+    input: 'The dependencies, links, mounts, networks, secrets and configs of all services in a deployment',
+    max: 20_000,
+    unit: 'references',
+  },
   projectSourceBytes: {
     input: 'The secrets and configs of a project together',
     max: 32 * mebibytes,

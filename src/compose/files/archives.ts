@@ -2,10 +2,12 @@
 // inside secrets. This file builds those secrets.
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { emptyDirectory, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'
+import { emptyDirectory, packFiles, withMountPoints, type ShippedEntry } from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { getMounts, type ProjectBind } from './binds.js'
+import { getOrInsert } from '../../env/maps.js'
+import { memoize } from '../../env/memoize.js'
 
 /**
  * Size limits, in bytes after compression, for the archives that carry project files to the nodes. Each archive must
@@ -14,6 +16,9 @@ import { getMounts, type ProjectBind } from './binds.js'
 export const archiveLimits = { one: 500_000, all: 750_000 } as const
 
 const longestName = 55
+
+/** The archives of the same files, by their mount points. Compression is slow, and many services may mount them. */
+const archivesOf = memoize((_files: readonly ShippedEntry[]) => new Map<string, string>())
 
 /**
  * Packs a bind mount's files into an archive, and returns a secret that holds it. Mounts of the same source normally
@@ -31,7 +36,7 @@ export function toArchive(stack: string, bind: ProjectBind, others: readonly Pro
   return {
     Name: buildHashedName(stack, posix.basename(name), identity),
     Labels: { [stackLabel]: stack },
-    Data: packFiles(entries).toString('base64'),
+    Data: getOrInsert(archivesOf(own), JSON.stringify(entries.slice(own.length)), () => packFiles(entries).toString('base64')),
   }
 }
 

@@ -12,6 +12,7 @@ import type { MountModel } from '../model.js'
 import type { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 import { withLocalDataLabels } from '../stack/local-data.js'
+import { groupBy } from '../../env/group-by.js'
 
 /** The content of a bind mount's source path on the machine where `skep deploy` runs. */
 export type PathContent =
@@ -69,12 +70,14 @@ export function listBinds(project: Project, services: readonly ServiceSpec[]): r
     volumes.map((written, index) => ({ key, written, path: ['services', key, 'volumes', String(index)] })),
   )
 
+  const entriesByPaths = groupBy(entries, ({ written }) => `${written.source}\0${written.target}`)
+
   const binds: Bind[] = []
   for (const service of services) {
     for (const mount of getMounts(service)) {
       const { Type, Source: source = '', Target: target = '' } = mount
       if (Type !== 'bind') continue
-      const matching = entries.filter(({ written }) => written.source === source && written.target === target)
+      const matching = entriesByPaths.get(`${source}\0${target}`) ?? []
       // Prefer the service's own entry. With `volumes_from`, only another service has one.
       const entry = matching.find(({ key }) => `${model.name}_${key}` === service.Name) ?? matching[0]
       if (entry === undefined) continue

@@ -12,6 +12,7 @@ import { undefinedIfEmpty, omitUndefined } from './present.js'
 import type { PortOwners } from './report.js'
 import { toServiceSpec } from './service.js'
 import { formatLimit, limits } from '../../model/limits.js'
+import { checkDeploymentSize } from '../size.js'
 
 /** The objects of a stack. It omits `external` objects, which already exist. */
 export interface Stack {
@@ -40,6 +41,7 @@ export interface Stack {
  */
 export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwners): Stack {
   const { positions } = project
+  checkDeploymentSize(project)
   const { model, unused } = adaptToSwarm(project, deployed)
   for (const [key, { image }] of Object.entries(model.services)) {
     if (image === undefined) throw positions.error('must be set', ['services', key, 'image'])

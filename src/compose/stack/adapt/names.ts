@@ -2,6 +2,8 @@ import { mapValues } from '../../../env/own.js'
 import { containerNameLabel } from '../../../model/networks/network-labels.js'
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
+import { groupBy } from '../../../env/group-by.js'
+import { getOrInsert } from '../../../env/maps.js'
 
 /** An alias that service `from` gives to service `to` through `links`, in the networks that both share. */
 interface Link {
@@ -18,13 +20,15 @@ interface Link {
  */
 export const adaptNames: Adaptation = (model, report) => {
   const links = listLinks(model)
-  for (const link of links) checkLink(link, links, model, report)
+  const owners = findNameOwners(model, links)
+  for (const link of links) checkLink(link, owners, model, report)
+  const linksTo = groupBy(links, ({ to }) => to)
   return mapServices(model, (service, key) => {
     const containerName = service.container_name ?? `${model.name}-${key}-1`
     const labels = { [containerNameLabel]: containerName, ...service.deploy?.labels }
     const hostnames = service.domainname && service.hostname ? [service.hostname] : []
     const networks = mapValues(service.networks ?? {}, (settings, network) => {
-      const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
+      const linked = (linksTo.get(key) ?? []).filter(({ networks: shared }) => shared.includes(network))
       const added = [...hostnames, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
       return { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] }
     })
@@ -46,7 +50,7 @@ function listLinks({ services }: ComposeModel): readonly Link[] {
  * Refuses links that cannot become network aliases. An alias is visible to the whole network, whereas a link is private
  * to one service, so names can clash.
  */
-function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
+function checkLink(link: Link, owners: NameOwners, { services }: ComposeModel, report: KeyReport): void {
   const { from, to, alias, networks } = link
   const path = ['services', from, 'links']
   if (services[from]?.network_mode === 'bridge')
@@ -56,19 +60,24 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
     )
   if (alias === to) return
 
-  for (const [key, { container_name: containerName, networks: joined = {} }] of Object.entries(services)) {
-    if (key === to) continue
-    for (const network of networks) {
-      const names = Object.hasOwn(joined, network)
-        ? [key, containerName, ...(joined[network]?.aliases ?? [])]
-        : []
-      const isLinked = links.some(
-        (other) => other.to === key && other.alias === alias && other.networks.includes(network),
-      )
-      if (names.includes(alias) || isLinked)
-        report.refuse(path, `${alias} would name both ${to} and ${key} in one network; choose another alias`)
-    }
+  for (const network of networks) {
+    for (const key of owners.get(`${network} ${alias}`) ?? [])
+      if (key !== to) report.refuse(path, `${alias} would name both ${to} and ${key} in one network; choose another alias`)
   }
+}
+
+/** The services that each name would lead to, by `NETWORK NAME`. */
+type NameOwners = ReadonlyMap<string, ReadonlySet<string>>
+
+function findNameOwners({ services }: ComposeModel, links: readonly Link[]): NameOwners {
+  const owners = new Map<string, Set<string>>()
+  const add = (network: string, name: string, key: string) => getOrInsert(owners, `${network} ${name}`, () => new Set()).add(key)
+  for (const [key, { container_name: containerName = key, networks = {} }] of Object.entries(services)) {
+    for (const [network, settings] of Object.entries(networks))
+      for (const name of [key, containerName, ...(settings?.aliases ?? [])]) add(network, name, key)
+  }
+  for (const { to, alias, networks } of links) for (const network of networks) add(network, alias, to)
+  return owners
 }
 
 /** Folds `domainname` and `uts` into the host name, because a service spec has no fields for them. */

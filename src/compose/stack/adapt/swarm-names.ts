@@ -3,6 +3,7 @@ import { mapValues } from '../../../env/own.js'
 import { serviceKeyLabel } from '../../../model/stacks/container-names.js'
 import type { Named, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
+import { groupBy } from '../../../env/group-by.js'
 
 const longestName = 63
 const hashLength = 6
@@ -43,12 +44,10 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
   const valid = (key: string) => validKey(model.name, key)
   const withValidKeys = <T>(named: Named<T>): Named<T> =>
     Object.fromEntries(Object.entries(named).map(([key, value]) => [valid(key), value]))
-  const keys = Object.keys(model.services)
+  const keysByName = groupBy(Object.keys(model.services), (key) => valid(key).toLowerCase())
   const adapted = mapServices(model, (service, key) => {
     const path = ['services', key]
-    const twin = keys.find(
-      (other) => other !== key && valid(other).toLowerCase() === valid(key).toLowerCase(),
-    )
+    const twin = keysByName.get(valid(key).toLowerCase())?.find((other) => other !== key)
     if (twin !== undefined)
       report.refuse(path, `would have the same name in a swarm as ${twin}; rename one of them`)
     const isRenamed = key !== valid(key)

@@ -3,7 +3,7 @@ import { mapServices, type Adaptation } from '../report.js'
 import { volumesFromLabel } from '../../../model/stacks/container-names.js'
 import { toServiceName } from './swarm-names.js'
 import { getOrInsert } from '../../../env/maps.js'
-import { ProjectSize } from '../../size.js'
+import { formatLimit, limits } from '../../../model/limits.js'
 
 /** Replaces `volumes_from` with the other service's mounts. Anonymous volumes get a name so that they can be shared. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
@@ -21,7 +21,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     return { ...mount, source }
   }
   const known = new Map<string, readonly MountModel[]>()
-  const size = new ProjectSize()
+  let inheritedCount = 0
   // This recursion terminates, because `checkReferences` has already rejected `volumes_from` cycles.
   const listMounts = (key: string): readonly MountModel[] => getOrInsert(known, key, () => collectMounts(key))
   const collectMounts = (key: string): readonly MountModel[] => {
@@ -29,7 +29,9 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     const inherited = from.flatMap((text) => {
       const [sourceService = '', access] = text.split(':')
       const mounts = listMounts(sourceService).filter(({ type }) => type !== 'tmpfs')
-      for (const { type, source = '', target } of mounts) size.addValue({ type, source, target })
+      inheritedCount += mounts.length
+      if (inheritedCount > limits.projectReferences.max)
+        report.refuse(['services', key, 'volumes_from'], `the project exceeds the limit of ${formatLimit(limits.projectReferences)}: split it`)
       if (mounts.length === 0)
         report.refuse(
           ['services', key, 'volumes_from'],
