@@ -60,7 +60,13 @@ export function checkDeploymentSize({ model, positions }: Project): void {
   const size = new ProjectSize()
   let references = 0
   for (const [key, service] of Object.entries(model.services)) {
-    const { depends_on: dependencies = {}, networks = {}, environment = {}, labels = {}, pre_start: hooks = [] } = service
+    const {
+      depends_on: dependencies = {},
+      networks = {},
+      environment = {},
+      labels = {},
+      pre_start: hooks = [],
+    } = service
     const { links = [], volumes = [], secrets = [], configs = [] } = service
     const lists = [Object.keys(dependencies), Object.keys(networks), links, volumes, secrets, configs]
     references += (1 + hooks.length) * lists.reduce((sum, { length }) => sum + length, 0)

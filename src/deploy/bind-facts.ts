@@ -6,7 +6,7 @@ import { projectPathsLabel, mountLocation } from '../model/volumes/service-data.
 import { getStackName, buildStackFilter } from '../model/stacks/stack.js'
 import type { ReadFile, Project } from '../compose/project.js'
 import type { DockerClient } from '../client/client.js'
-import { getMounts } from '../compose/files/binds.js'
+import { getMounts, type PathContent } from '../compose/files/binds.js'
 import { listPossibleNodePaths } from '../compose/files/project-paths.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { parseStoredConstraints, nodeMatches } from '../model/placement/constraint.js'

@@ -49,7 +49,9 @@ export async function checkExistingVolumes(
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
     // The names travel in a URL, whose length is limited.
-    copies ??= (await Promise.all(splitIntoChunks(names, 100).map((some) => findCopies(api, nodeId, some)))).flat()
+    copies ??= (
+      await Promise.all(splitIntoChunks(names, 100).map((some) => findCopies(api, nodeId, some)))
+    ).flat()
 
     const hosts: Record<Verdict, string[]> = { conflict: [], unsure: [], same: [] }
     for (const copy of copies) {

@@ -59,6 +59,8 @@ function formatComposeFile(model: ComposeModel, format: 'yaml' | 'json'): string
   }
   // Escape each `$`, so that the output is not interpolated a second time when it is loaded.
   // It works in pieces, because one replacement with millions of matches would fill the heap.
-  const json = JSON.stringify(model, omitLoaderKeys, 2).replaceAll(/.{1,65536}/gs, (piece) => piece.split('$').join('$$'))
+  const json = JSON.stringify(model, omitLoaderKeys, 2).replaceAll(/.{1,65536}/gs, (piece) =>
+    piece.split('$').join('$$'),
+  )
   return format === 'json' ? `${json}\n` : yamlText(JSON.parse(json))
 }

@@ -2,7 +2,12 @@
 // inside secrets. This file builds those secrets.
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { emptyDirectory, packFiles, withMountPoints, type ShippedEntry } from '../../model/stacks/shipped-files.js'
+import {
+  emptyDirectory,
+  packFiles,
+  withMountPoints,
+  type ShippedEntry,
+} from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { getMounts, type ProjectBind } from './binds.js'
@@ -36,7 +41,9 @@ export function toArchive(stack: string, bind: ProjectBind, others: readonly Pro
   return {
     Name: buildHashedName(stack, posix.basename(name), identity),
     Labels: { [stackLabel]: stack },
-    Data: getOrInsert(archivesOf(own), JSON.stringify(entries.slice(own.length)), () => packFiles(entries).toString('base64')),
+    Data: getOrInsert(archivesOf(own), JSON.stringify(entries.slice(own.length)), () =>
+      packFiles(entries).toString('base64'),
+    ),
   }
 }
 

@@ -43,7 +43,11 @@ for (const { what, most, files, check } of largeProjects) {
 }
 
 test('half a million mistakes get one error', () => {
-  for (const text of [`a: [${','.repeat(490_000)}]`, `a: b\n${']'.repeat(490_000)}`, `a: "${'\\q'.repeat(2e6)}"`]) {
+  for (const text of [
+    `a: [${','.repeat(490_000)}]`,
+    `a: b\n${']'.repeat(490_000)}`,
+    `a: "${'\\q'.repeat(2e6)}"`,
+  ]) {
     const { status, stderr } = run({ 'compose.yaml': text }, 'config')
     assert.equal(status, 1, stderr)
     assert.match(stderr, /compose.yaml:\d: (Unexpected|Invalid)/)

@@ -56,7 +56,7 @@ export class Scene {
   write(file: string, content: string | object): void {
     writeFileSync(
       join(this.#directory, file),
-      typeof content === 'string' ? content : JSON.stringify(content),
+      typeof content === 'string' || Buffer.isBuffer(content) ? content : JSON.stringify(content),
     )
   }
 
@@ -78,7 +78,8 @@ export class Scene {
 
   /** Calls the API. The text of a failure is its status and its message. */
   async api(method: string, path: string, body?: unknown): Promise<Outcome> {
-    const reply = await this.manager.skepd.request(method, path, { body })
+    const headers = Buffer.isBuffer(body) ? { 'Content-Type': 'application/json' } : {}
+    const reply = await this.manager.skepd.request(method, path, { body, headers })
     if (reply.status < 400) return { ok: true, text: reply.text }
     return { ok: false, text: `${reply.status} ${(reply.json() as { message: string }).message}` }
   }

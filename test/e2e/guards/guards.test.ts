@@ -4,12 +4,19 @@ import { after, before, suite, test } from 'node:test'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { needs } from '../../lib/needs.js'
 import { deploymentGuards } from './deployments.js'
+import { fileGuards } from './files.js'
 import { clients, Scene, type Guard } from './guard.js'
 import { labelGuards } from './labels.js'
 import { limitGuards } from './limits.js'
 import { removalGuards } from './removal.js'
 
-const guards: readonly Guard[] = [deploymentGuards, labelGuards, limitGuards, removalGuards].flat()
+const guards: readonly Guard[] = [
+  deploymentGuards,
+  fileGuards,
+  labelGuards,
+  limitGuards,
+  removalGuards,
+].flat()
 
 suite('guards', { skip: needs('cli', 'docker-py') }, () => {
   let shared: TestCluster

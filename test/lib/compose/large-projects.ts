@@ -13,7 +13,8 @@ const web = 'services:\n  web:\n    image: a\n'
 const only = (text: string): ProjectTexts => ({ 'compose.yaml': text })
 const variables = (count: number) => `    environment:\n${repeat(count, (at) => `      V${at}: a\n`)}`
 const envFile = (count: number) => repeat(count, (at) => `V${at}=a\n`)
-const services = (count: number, keys: (at: number) => string) => repeat(count, (at) => `  s${at}: { ${keys(at)} }\n`)
+const services = (count: number, keys: (at: number) => string) =>
+  repeat(count, (at) => `  s${at}: { ${keys(at)} }\n`)
 
 /** Files that each name the next one. The last has a service. */
 function chain(length: number, text: (next: string) => string): ProjectTexts {
@@ -38,12 +39,18 @@ const slowly = (projects: readonly OversizedProject[]) =>
 export const oversizedProjects: readonly OversizedProject[] = [
   ...refused('fileBytes', {
     'a file of 52 MB': () => only(`${web}#${'x'.repeat(52e6)}`),
-    'two files of 3 MB': () => ({ ...only(`${web}    env_file: [a, b]`), a: `#${'x'.repeat(3e6)}`, b: `#${'x'.repeat(3e6)}` }),
+    'two files of 3 MB': () => ({
+      ...only(`${web}    env_file: [a, b]`),
+      a: `#${'x'.repeat(3e6)}`,
+      b: `#${'x'.repeat(3e6)}`,
+    }),
   }),
   ...refused('yamlTokens', {
     'a value of millions of lines': () => only(`${web}    user: |\n     a${'\n'.repeat(4e6)}     b`),
   }),
-  ...slowly(refused('yamlTokens', { '100,000 variables in a mapping': () => only(web + variables(100_000)) })),
+  ...slowly(
+    refused('yamlTokens', { '100,000 variables in a mapping': () => only(web + variables(100_000)) }),
+  ),
   ...slowly(
     refused('projectFiles', {
       '22 files that each include the next twice': () => chain(22, (next) => `include: [${next}, ${next}]`),
@@ -54,10 +61,13 @@ export const oversizedProjects: readonly OversizedProject[] = [
     '20,000 levels of brackets': () => only(`${web}x-a: ${'['.repeat(20_000)}${']'.repeat(20_000)}`),
     '20,000 levels of lists': () => only(`${web}x-a:\n ${'- '.repeat(20_000)}a`),
     '20,000 levels of defaults': () => only(`${web}    user: ${'${A:-'.repeat(20_000)}${'}'.repeat(20_000)}`),
-    'a chain of aliases': () => only(`${web}x-0: &a0 {}\n${repeat(100, (at) => `x-${at + 1}: &a${at + 1} { <<: *a${at} }\n`)}`),
+    'a chain of aliases': () =>
+      only(`${web}x-0: &a0 {}\n${repeat(100, (at) => `x-${at + 1}: &a${at + 1} { <<: *a${at} }\n`)}`),
     'a chain of includes': () => chain(100, (next) => `include: [${next}]`),
-    'a chain of extended files': () => chain(100, (next) => `services: { web: { extends: { file: ${next}, service: web } } }`),
-    'a chain of extended services': () => only(web + services(100, (at) => `extends: ${at === 0 ? 'web' : `s${at - 1}`}`)),
+    'a chain of extended files': () =>
+      chain(100, (next) => `services: { web: { extends: { file: ${next}, service: web } } }`),
+    'a chain of extended services': () =>
+      only(web + services(100, (at) => `extends: ${at === 0 ? 'web' : `s${at - 1}`}`)),
   }),
   ...refused('projectText', {
     'a .env whose 28 lines each double the last': () => ({
@@ -75,8 +85,10 @@ export const oversizedProjects: readonly OversizedProject[] = [
   }),
   ...slowly(
     refused('projectValues', {
-      'a large service that many extend': () => only(web + variables(10_000) + services(1000, () => 'extends: web')),
-      'a large service that many documents change': () => only(web + variables(10_000) + `---\n${web}`.repeat(1000)),
+      'a large service that many extend': () =>
+        only(web + variables(10_000) + services(1000, () => 'extends: web')),
+      'a large service that many documents change': () =>
+        only(web + variables(10_000) + `---\n${web}`.repeat(1000)),
       'a large env file in many services': () => ({
         ...only(web + services(1000, () => 'image: a, env_file: a')),
         a: envFile(10_000),
@@ -89,13 +101,19 @@ export const oversizedProjects: readonly OversizedProject[] = [
   }),
   ...refused('projectReferences', {
     'hooks that each copy many mounts': () =>
-      only(`${web}    volumes: [${repeat(200, (at) => `/${at}, `)}]\n    pre_start: [${repeat(200, (at) => `{ command: a${at} }, `)}]`),
+      only(
+        `${web}    volumes: [${repeat(200, (at) => `/${at}, `)}]\n    pre_start: [${repeat(200, (at) => `{ command: a${at} }, `)}]`,
+      ),
     'a chain of volumes_from': () =>
-      only(`services:\n${services(250, (at) => `image: a, volumes: [/${at}], volumes_from: [${at === 0 ? '' : `s${at - 1}`}]`)}`),
+      only(
+        `services:\n${services(250, (at) => `image: a, volumes: [/${at}], volumes_from: [${at === 0 ? '' : `s${at - 1}`}]`)}`,
+      ),
   }),
   ...refused('projectSourceBytes', {
     'many secrets from one file': () => ({
-      ...only(`${web}    secrets: [${repeat(100, (at) => `k${at}, `)}]\nsecrets:\n${services(100, () => 'file: key').replaceAll('  s', '  k')}`),
+      ...only(
+        `${web}    secrets: [${repeat(100, (at) => `k${at}, `)}]\nsecrets:\n${services(100, () => 'file: key').replaceAll('  s', '  k')}`,
+      ),
       key: 'x'.repeat(400_000),
     }),
   }),
@@ -123,11 +141,17 @@ export const largeProjects: readonly LargeProject[] = [
     files: (count) => ({ ...only(`${web}    env_file: .env`), '.env': envFile(count) }),
     check: hasVariables('web'),
   },
-  { what: 'variables in a mapping', most: 60_000, files: (count) => only(web + variables(count)), check: hasVariables('web') },
+  {
+    what: 'variables in a mapping',
+    most: 60_000,
+    files: (count) => only(web + variables(count)),
+    check: hasVariables('web'),
+  },
   {
     what: 'variables that an override resets',
     most: 20_000,
-    files: (count) => only(`${web}${variables(count + 1)}---\n${web}${variables(count).replaceAll(': a', ': !reset')}`),
+    files: (count) =>
+      only(`${web}${variables(count + 1)}---\n${web}${variables(count).replaceAll(': a', ': !reset')}`),
     check: (model) => hasVariables('web')(model, 1),
   },
   {
@@ -148,7 +172,10 @@ export const largeProjects: readonly LargeProject[] = [
     files: (count) => ({
       ...only(`${web}include: [${repeat(count, (at) => `${at}.yaml, `)}]`),
       ...Object.fromEntries(
-        Array.from({ length: count }, (_, at) => [`${at}.yaml`, web.replace('web', `s${at}`) + variables(20)]),
+        Array.from({ length: count }, (_, at) => [
+          `${at}.yaml`,
+          web.replace('web', `s${at}`) + variables(20),
+        ]),
       ),
     }),
     check: hasServices,

@@ -62,7 +62,8 @@ function checkLink(link: Link, owners: NameOwners, { services }: ComposeModel, r
 
   for (const network of networks) {
     for (const key of owners.get(`${network} ${alias}`) ?? [])
-      if (key !== to) report.refuse(path, `${alias} would name both ${to} and ${key} in one network; choose another alias`)
+      if (key !== to)
+        report.refuse(path, `${alias} would name both ${to} and ${key} in one network; choose another alias`)
   }
 }
 
@@ -71,7 +72,8 @@ type NameOwners = ReadonlyMap<string, ReadonlySet<string>>
 
 function findNameOwners({ services }: ComposeModel, links: readonly Link[]): NameOwners {
   const owners = new Map<string, Set<string>>()
-  const add = (network: string, name: string, key: string) => getOrInsert(owners, `${network} ${name}`, () => new Set()).add(key)
+  const add = (network: string, name: string, key: string) =>
+    getOrInsert(owners, `${network} ${name}`, () => new Set()).add(key)
   for (const [key, { container_name: containerName = key, networks = {} }] of Object.entries(services)) {
     for (const [network, settings] of Object.entries(networks))
       for (const name of [key, containerName, ...(settings?.aliases ?? [])]) add(network, name, key)

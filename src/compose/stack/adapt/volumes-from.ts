@@ -31,7 +31,10 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
       const mounts = listMounts(sourceService).filter(({ type }) => type !== 'tmpfs')
       inheritedCount += mounts.length
       if (inheritedCount > limits.projectReferences.max)
-        report.refuse(['services', key, 'volumes_from'], `the project exceeds the limit of ${formatLimit(limits.projectReferences)}: split it`)
+        report.refuse(
+          ['services', key, 'volumes_from'],
+          `the project exceeds the limit of ${formatLimit(limits.projectReferences)}: split it`,
+        )
       if (mounts.length === 0)
         report.refuse(
           ['services', key, 'volumes_from'],

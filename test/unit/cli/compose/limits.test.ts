@@ -31,8 +31,14 @@ test('nesting may reach the limit', () => {
 })
 
 test('volumes_from lists the mounts of each service once', () => {
-  const heirs = Array.from({ length: 60 }, (_, at) => `s${at + 2}: { image: a, volumes_from: [s${at}, s${at + 1}] }`)
+  const heirs = Array.from(
+    { length: 60 },
+    (_, at) => `s${at + 2}: { image: a, volumes_from: [s${at}, s${at + 1}] }`,
+  )
   const text = `services: { s0: { image: a, volumes: [/a] }, s1: { image: a, volumes: [/b] }, ${heirs.join()} }`
   const last = toStack(load({ 'compose.yaml': text }), () => undefined).services.at(-1)
-  assert.deepEqual(last?.TaskTemplate?.ContainerSpec?.Mounts?.map(({ Target }) => Target).sort(), ['/a', '/b'])
+  assert.deepEqual(last?.TaskTemplate?.ContainerSpec?.Mounts?.map(({ Target }) => Target).sort(), [
+    '/a',
+    '/b',
+  ])
 })
