@@ -55,7 +55,7 @@ const escapes: Readonly<Record<string, string>> = {
 }
 
 /** White space, or a comment. */
-const gapPattern = /^(?:\s+|#[^\r\n]*)/
+const gapPattern = /^(?:\s+|#[^\n]*)/
 /** `KEY=value`, `KEY: value`, or `KEY` alone, with or without `export`. */
 const keyPattern = /^(?:export\s+)?([\w.[\]-]+)[^\S\n]*(?:([=:])[^\S\n]*|(?=\n|$))/
 /** A quoted value, which may span several lines. */
@@ -72,7 +72,7 @@ export function parseEnvFile(file: string, text: string, scope: EnvScope): void 
   const { lookup, variables, size, onUnset } = scope
   const outer = countingLookup(lookup, size)
   const any = countingLookup((name) => lookup(name) ?? variables.get(name), size)
-  let rest = text.replaceAll('\r\n', '\n')
+  let rest = text.replaceAll(/\r\n?/g, '\n')
   let line = 1
   const skip = (length: number) => {
     for (let at = 0; at < length; at++) if (rest[at] === '\n') line++
@@ -133,7 +133,7 @@ export function parseRawEnvFile(
 ): void {
   const outer = countingLookup(lookup, size)
   size.add(1, text.length)
-  for (const [index, written] of text.split(/\r?\n/).entries()) {
+  for (const [index, written] of text.split(/\r\n?|\n/).entries()) {
     const line = written.trimStart()
     if (line === '' || line.startsWith('#')) continue
     const [name = '', value = outer(name)] = line.split(/=(.*)/s)

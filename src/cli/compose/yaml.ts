@@ -37,7 +37,8 @@ function* parseSyntax(text: string, file: string, lines: LineCounter): Generator
   const refusal = (reason: string) => new ComposeError(reason, [], { file, line: lines.lineStarts.length })
   lines.addNewLine(0)
   let tokens = 0
-  for (const token of new Lexer().lex(text)) {
+  // A carriage return alone ends a line in YAML, but not for the library.
+  for (const token of new Lexer().lex(text.replaceAll(/\r(?!\n)/g, '\n'))) {
     // YAML forbids this character, but the library accepts it.
     if (token.includes('\0')) throw refusal('has a NUL character: write YAML, in a UTF-8 file')
     // The library splits a value of several lines into those, so each counts.

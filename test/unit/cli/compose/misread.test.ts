@@ -112,6 +112,7 @@ for (const project of [...projects, raw]) {
   const [what, file] = project
   test(`${what} is UTF-8, with or without a byte order mark`, () => {
     for (const start of ['', '\uFEFF']) assert.equal(passwordIn(project, `${start}PW=grüß\r\n`), 'grüß')
+    assert.equal(passwordIn(project, '# old Mac\rPW=grüß\rA=1\r'), 'grüß')
     for (const content of otherEncodings('PW=grüß\n')) {
       const text = refusalOf(() => passwordIn(project, content))
       assert.ok(text.startsWith(`/app/${file}`) && text.includes('UTF-8') && !text.includes('gr'), text)
@@ -128,6 +129,8 @@ test('every Compose file is UTF-8, with or without a byte order mark', () => {
     ['b.yaml', { 'compose.yaml': web('extends: { file: b.yaml, service: web }') }],
   ] as const) {
     assert.equal(load({ ...others, [file]: `\uFEFF${content}` }).model.services['web']?.user, 'grüß')
+    const withReturns = `# old Mac\r${content.replaceAll('\n', '\r')}`
+    assert.equal(load({ ...others, [file]: withReturns }).model.services['web']?.user, 'grüß')
     for (const bytes of otherEncodings(content))
       assert.throws(() => load({ ...others, [file]: bytes }), {
         message: new RegExp(`^/app/${file}.* UTF-8`),
