@@ -89,7 +89,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     openListeners: () => Promise.resolve(listInsecureListeners(config)),
     backup: () => Promise.resolve(readBackupTimes(env, node)),
     versions: () => Promise.resolve(describeVersions(engine)),
-    missedRules: () => findMissedRules(runner, dataPath?.publishedPorts ?? []),
+    missedRules: () => Promise.resolve(findMissedRules(dataPath?.publishedPorts ?? [])),
     clashes() {
       const gateway = dataPath?.gateway
       const overlays = dataPath?.networks() ?? []

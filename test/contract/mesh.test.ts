@@ -343,6 +343,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     const state = ['ip addr', 'ip route show table all', 'ip -6 route', 'ip rule', 'conntrack -L']
     for (const command of state) assert.doesNotMatch(bed.run(1, command), /\b24[0-2]\.0\.|fd73:|fwmark/)
     for (const rule of ['-D FORWARD -j REJECT', '-F DOCKER-USER']) bed.run(1, `iptables ${rule}`)
+    await bed.repair(1)
   })
 
   test('DOCKER-USER still closes a port after a reload has deleted Docker’s jump', async () => {
@@ -354,6 +355,53 @@ describe('published ports', { skip: needs('nftables') }, () => {
     bed.run(2, 'iptables -F DOCKER-USER')
     assert.match((await ask('outside', 'tcp', address4(2), 8080, 1)).join(), /^task/)
     assert.deepEqual(await bed.repair(2), [])
+  })
+
+  test('a rule for the container’s port closes the published one, in iptables and in nftables', async () => {
+    // The only task of `solo` runs on another node.
+    const probe = async (address: string) =>
+      (
+        await Promise.all(
+          (['tcp', 'udp'] as const).map((protocol) => ask('outside', protocol, address, 8081, 1)),
+        )
+      )
+        .map(([response = '']) => nameIn(response))
+        .join()
+    const expect = async (answers: string) => {
+      assert.deepEqual(await bed.repair(2), [])
+      assert.deepEqual([await probe(address4(2)), await probe(address6(2))], [answers, answers])
+    }
+    const [open, closed] = ['solo,solo', 'ECONNREFUSED,ECONNREFUSED']
+    const kept = await client('outside').call('keep', address4(2), 8081)
+    bed.run(2, 'iptables -A DOCKER-USER -m conntrack --ctstate ESTABLISHED -j RETURN')
+    for (const port of [80, 8081]) {
+      bed.run(2, `iptables -A DOCKER-USER -p tcp --dport ${port} -j REJECT --reject-with tcp-reset`)
+      bed.run(2, `iptables -A DOCKER-USER -p udp --dport ${port} -j REJECT`)
+      await expect(closed)
+      assert.equal(await client('outside').call('say'), kept)
+      for (const position of [3, 2]) bed.run(2, `iptables -D DOCKER-USER ${position}`)
+      await expect(open)
+    }
+    bed.run(2, 'iptables -F DOCKER-USER')
+
+    const chain =
+      'chain wall { type filter hook forward priority -10; meta l4proto { tcp, udp } th dport @ports reject; }'
+    bed.run(2, 'nft -f -', `table inet wall {\nset ports { type inet_service; }\n${chain}\n}\n`)
+    for (const port of [80, 8081]) {
+      bed.run(2, `nft add element inet wall ports { ${port} }`)
+      await expect(closed)
+      bed.run(2, 'nft flush set inet wall ports')
+      await expect(open)
+    }
+    bed.run(2, 'nft delete table inet wall')
+    await expect(open)
+  })
+
+  test('a datagram without a checksum reaches its container', () => {
+    const script = `use Socket; alarm 10; socket(S, PF_INET, SOCK_DGRAM, 0); setsockopt(S, SOL_SOCKET, 11, 1) or die;
+      send(S, "x", 0, sockaddr_in(8081, inet_aton("${address4(2)}"))); recv(S, $answer, 99, 0); print $answer`
+    // 11 is SO_NO_CHECK.
+    assert.equal(nameIn(bed.run(bed.outside, 'perl', script)), 'solo')
   })
 
   test('a source in the subnet of docker_gwbridge reaches the host only from where the host routes it', async () => {

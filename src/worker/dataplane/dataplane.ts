@@ -61,7 +61,8 @@ import { SavedGateway } from './saved-gateway.js'
 import { filterUsableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 import { Iptables } from './apply/iptables.js'
-import { unknownUserRules, type UserRules } from './plan/user-rules.js'
+import { readNftablesRules } from './user-rules/read.js'
+import { unreadableChain, type UserRules } from './user-rules/rule.js'
 import Type from 'typebox'
 
 export interface KernelDataPathOptions {
@@ -157,8 +158,8 @@ export class KernelDataPath implements DataPath {
   #routedSubnets: readonly string[] = []
   #onHostRead: () => void = () => undefined
   #hostIpv6 = false
-  /** The user's rules in DOCKER-USER. Undefined if they must be read again for the host's next plan. */
-  #userRules: UserRules | undefined
+  /** The user's firewall rules, as last read. With `unreadableChain`, they must be read again for the host's next plan. */
+  #userRules: UserRules = [unreadableChain]
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
   #tables: NetworkTables | undefined
@@ -658,6 +659,7 @@ export class KernelDataPath implements DataPath {
     if (this.#isUnused) return []
     await this.#readHost()
     const drifts = await this.#parts.repair(this.#partIds())
+    await this.#setUserRules(await this.#readUserRules().catch(() => undefined))
     await this.#apply([gatewayNetworkId])
     return drifts
   }
@@ -754,8 +756,16 @@ export class KernelDataPath implements DataPath {
 
   async #setUserRules(rules: UserRules | undefined): Promise<void> {
     if (isDeepStrictEqual(rules, this.#userRules)) return
-    this.#userRules = rules
+    if (rules !== undefined) this.#userRules = rules
+    // Keep the last rules. Without them, the firewall would see another port than the one that they close.
+    else if (!this.#userRules.includes(unreadableChain))
+      this.#userRules = [...this.#userRules, unreadableChain]
     await this.#apply([hostPart])
+  }
+
+  async #readUserRules(): Promise<UserRules> {
+    const kernel = this.#kernel
+    return (await Promise.all([new Iptables(kernel).readUserRules(), readNftablesRules(kernel)])).flat()
   }
 
   /** Periodically checks the state that kernel notifications do not cover. */
@@ -800,8 +810,7 @@ export class KernelDataPath implements DataPath {
       endpoints.filter(({ networkId }) => networkId === gatewayNetworkId).map(({ sandbox }) => sandbox),
     )
     const local = [...this.#networks.values(), ...endpoints.filter(({ sandbox }) => sandboxes.has(sandbox))]
-    const userRules = this.#userRules ?? unknownUserRules
-    return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, userRules, ...local)
+    return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, this.#userRules, ...local)
   }
 
   readonly #inputOf = memoize(
@@ -829,10 +838,11 @@ export class KernelDataPath implements DataPath {
   )
 
   async #planHost(): Promise<DesiredNamespace | undefined> {
-    // While this node uses no network, nothing watches DOCKER-USER, so do not cache its rules. If iptables fails, the
-    // repair of the host's rules reports that.
-    if (this.#isUnused) this.#userRules = undefined
-    else this.#userRules ??= await new Iptables(this.#kernel).readUserRules().catch(() => undefined)
+    // While this node uses no network, nothing watches the firewall, so do not cache its rules. If iptables or nft
+    // fails, the repair of the host's rules reports that.
+    if (this.#isUnused) this.#userRules = [unreadableChain]
+    else if (this.#userRules.includes(unreadableChain))
+      this.#userRules = await this.#readUserRules().catch(() => this.#userRules)
     const tables = this.#tables
     const underlay = this.#underlay
     const input = this.#meshInput()

@@ -3,11 +3,13 @@ import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { WantedPort } from '../../model/networks/host-ports.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
+import type { FirewallView } from './plan/user-rules.js'
 
 /** A port of the host, and the container's port to which it leads. */
 export interface MappedPort extends WantedPort {
   readonly targetPort: number
   readonly isHostMode: boolean
+  readonly firewall?: FirewallView
 }
 
 /** One difference between the kernel's state and the desired state. */

@@ -1,3 +1,4 @@
+import type { MissedRule } from '../dataplane/plan/user-rules.js'
 import type { MeasuredDisk } from '../../model/nodes/disk.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { EngineInfo } from '../../client/responses.js'
@@ -42,8 +43,8 @@ export interface Facts {
   /** The non-loopback addresses on which the API accepts clients without a certificate. */
   readonly openListeners: readonly string[]
   readonly clashes: readonly Clash[]
-  /** The firewall rules that fail to close a published port, such as `8080/tcp`. */
-  readonly missedRules: readonly { readonly rule: string; readonly port: string }[]
+  /** The firewall rules that have no effect on a published port, such as `8080/tcp`. */
+  readonly missedRules: readonly (MissedRule & { readonly port: string })[]
   /** When the swarm was last backed up. Undefined unless this node is a manager. */
   readonly backup: BackupTimes | undefined
   /** The versions of the components involved, on one line for bug reports. */

@@ -96,23 +96,21 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(one)
   })
 
-  test('a firewall rule for the container’s port leaves the published port open', async (t) => {
+  test('an allow list with the container’s port leaves the published port closed', async (t) => {
     const host = hosts.host(1)
-    const reject = (match: string) => {
-      const rule = `DOCKER-USER -i eth0 -p tcp ${match} -j REJECT`
-      host.run(`iptables -I ${rule}`)
-      t.after(() => host.run(`iptables -D ${rule}`))
-    }
+    t.after(() => host.run('iptables -F DOCKER-USER'))
+    const allow = (match: string) => host.run(`iptables -I DOCKER-USER -i eth0 -p tcp ${match} -j RETURN`)
     const ask = () => hosts.outside.ask(host.address, 8080)
-    reject('--dport 80')
-    await eventually('an answer', ask)
-    const warning = /--dport 80 .* does not close the published port 8080\/tcp/
+    host.run('iptables -I DOCKER-USER -i eth0 -p tcp --syn -j REJECT')
+    allow('--dport 80')
+    const warning = /--dport 80 .* does not open the published port 8080\/tcp/
     const found = await finds(host, 'firewall', warning)
+    assert.equal(await ask(), undefined)
     await eventually('the warning', async () =>
       warning.test((await skep(cluster.node(1), ['status'])).stdout),
     )
-    reject(/"(.+?)"/.exec(found.fix)?.[1] ?? assert.fail(found.fix))
-    assert.equal(await ask(), undefined)
+    allow(/"(.+?)"/.exec(found.fix)?.[1] ?? assert.fail(found.fix))
+    await eventually('an answer', ask)
     await isHealthy(host)
   })
 

@@ -14,6 +14,7 @@ import {
   listIngressPorts,
   listMeshAddresses,
 } from '../../../src/worker/dataplane/plan/published.js'
+import { parseIptables } from '../../../src/worker/dataplane/user-rules/iptables-listing.js'
 import { settle } from '../../lib/fakes/simulated-env.js'
 import { aSpec, Fixture } from '../manager/control/fixture.js'
 import { listAccessRuleIds } from '../../../src/model/services/sites.js'
@@ -25,7 +26,7 @@ const release = (Image: string, Labels: Labels = {}, PublishedPort = 8060, Targe
 const at = (addresses: string) => ({ 'skep.publish-addr': addresses })
 const loopback = at('127.0.0.1')
 /** The host's firewall restricts the port, so it has IPv6 only if a label says so. */
-const userRules = [[' ! -s 192.0.2.0/24 -p tcp -m tcp --dport 8060 -j DROP']]
+const userRules = parseIptables('ip', ['-A DOCKER-USER ! -s 192.0.2.0/24 -p tcp -m tcp --dport 8060 -j DROP'])
 
 /** Creates a service with the task `old`. The test takes the orchestrator's part. All tasks run on the node `far`. */
 async function aService(first: ServiceSpec) {

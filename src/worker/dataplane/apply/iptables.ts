@@ -1,6 +1,7 @@
 import type { DesiredIptablesRule } from '../plan/desired.js'
 import { firstError, CommandError, type CommandRunner } from './command-runner.js'
-import type { UserRules } from '../plan/user-rules.js'
+import { parseIptables } from '../user-rules/iptables-listing.js'
+import { dockerUserChain as userChain, type UserRules } from '../user-rules/rule.js'
 
 /** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other processes share. */
 export class Iptables {
@@ -17,7 +18,7 @@ export class Iptables {
     return this.#refused
   }
 
-  /** The rules that the last comparison has found in DOCKER-USER. */
+  /** The user's rules for forwarded packets that the last comparison has found. */
   get userRules(): UserRules {
     return this.#userRules
   }
@@ -79,7 +80,9 @@ export class Iptables {
       }),
     )
     const comparisons = compared.flat()
-    this.#userRules = comparisons.map(({ present }) => selectUserRules(present))
+    this.#userRules = comparisons.flatMap(({ command, present }) =>
+      parseIptables(command === commandByFamily[4] ? 'ip' : 'ip6', present),
+    )
     return comparisons
   }
 
@@ -110,14 +113,6 @@ const comment = '-m comment --comment skep'
 const formatRule = ({ match, target }: DesiredIptablesRule) => `${match} ${comment} -j ${target}`
 const formatLine = (rule: DesiredIptablesRule) => `-A ${rule.chain} ${formatRule(rule)}`
 const isOwn = (line: string) => line.includes(` ${comment} -j `)
-
-/** The chain in which Docker's users restrict their containers' traffic. */
-const userChain = 'DOCKER-USER'
-
-function selectUserRules(lines: readonly string[]): readonly string[] {
-  const start = `-A ${userChain}`
-  return lines.filter((line) => line.startsWith(`${start} `)).map((line) => line.slice(start.length))
-}
 
 /**
  * Returns the jumps that stand in for Docker's own jump to DOCKER-USER. A firewall reload deletes that jump until the

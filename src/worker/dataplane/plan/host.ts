@@ -8,6 +8,7 @@ import {
   type DesiredNamespace,
 } from './desired.js'
 import { getFamily } from './families.js'
+import { buildFirewallPortChains, buildFirewallPortMaps } from './firewall-ports.js'
 import { buildHostFirewall, tunnelFirewall } from './firewall.js'
 import { buildLoopbackRules } from './loopback.js'
 import { buildRoute } from './mesh-nodes.js'
@@ -31,7 +32,7 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idle
  * published ports. A port in host mode leads straight to its container. A port of the routing mesh leads to the gateway
  * namespace (at the address `router`), which chooses the container.
  *
- * The host's firewall and servers see the same interface, addresses and ports as in Docker's swarm mode.
+ * The host's firewall and servers see the same interface and addresses as in Docker's swarm mode.
  */
 export function planHost({
   tables,
@@ -74,6 +75,7 @@ export function planHost({
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), owners },
     nftables: [
       portRules(translated, reserved, gateway, idleTimeouts),
+      ...firewallPortMaps(translated, reserved),
       translationRules(gateway),
       ...betweenNodes,
     ].join(''),
@@ -100,6 +102,7 @@ const buildHostView = memoize((ports: readonly PublishedPort[], gateway: Gateway
 )
 
 const portRules = memoize(buildPublishedRules)
+const firewallPortMaps = memoize(buildFirewallPortMaps)
 
 /** Returns the host's view of a port of the routing mesh: it leads to the same port of the gateway namespace. */
 const towardsRouter = memoize(
@@ -135,6 +138,7 @@ const translationRules = memoize((gateway: Gateway): string =>
       'meta l4proto . th dport vmap @sk_refused',
     ]),
     ...buildLoopbackRules(gateway),
+    ...buildFirewallPortChains(gateway),
     ...buildHostFirewall(gateway),
   ].join(''),
 )

@@ -22,7 +22,8 @@ import { computeMtu, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { buildVxlanReceiverRules } from './vxlan-senders.js'
 import { buildOwnerEntries, type DesiredEntries, type DesiredNamespace } from './desired.js'
-import type { UserRules } from './user-rules.js'
+import { selectRulesFor } from './user-rules.js'
+import type { UserRules } from '../user-rules/rule.js'
 
 /**
  * Computes the desired state of the gateway namespace. This network namespace takes the place of Docker's
@@ -64,6 +65,7 @@ const computeBasis = memoize((input: MeshInput) => {
   const gatewayEndpoints = listGatewayEndpoints(input.endpoints, input.networks, gateway)
   const ingress = findIngress(input)
   const ipv6 = hasIpv6Mesh(input)
+  const userRules = input.userRules && selectRulesFor(input.userRules, gateway.device)
   const ports = listIngressPorts({
     nodeId: tables?.nodeId,
     nodes: tables?.nodes ?? new Map<string, DataPathNode>(),
@@ -72,15 +74,15 @@ const computeBasis = memoize((input: MeshInput) => {
     gatewayEndpoints,
     router: gateway.subnets[0].router,
     ipv6,
-    userRules: input.userRules,
+    userRules,
   })
-  return { gatewayEndpoints, ingress, ipv6, ports }
+  return { gatewayEndpoints, ingress, ipv6, ports, userRules }
 })
 
 /** Returns the ports that this node should reserve on the host: those in host mode, then those of the routing mesh. */
 export function listPortsToReserve(input: MeshInput): readonly PublishedPort[] {
-  const { gatewayEndpoints, ports } = computeBasis(input)
-  return [...gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ports]
+  const { gatewayEndpoints, ports, userRules } = computeBasis(input)
+  return [...gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint, userRules)), ...ports]
 }
 
 /** Returns the local containers that have published ports, including those that do not accept connections yet. */

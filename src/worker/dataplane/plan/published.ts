@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { addressesOverlap, isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
 import type { PortMapping } from '../local-endpoint.js'
 import type {
@@ -15,7 +16,8 @@ import { byId, selectTargets, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { memoize } from '../../../env/memoize.js'
-import { isRestricted, type UserRules } from './user-rules.js'
+import { chooseFirewallView, isRestricted, type FirewallView } from './user-rules.js'
+import type { UserRules } from '../user-rules/rule.js'
 
 /**
  * Computes which host ports this node publishes, and the containers behind each one. A port in host mode belongs to one
@@ -37,8 +39,8 @@ export interface HostPortClaim {
    */
   readonly limits?: readonly (readonly string[])[]
   /**
-   * Set if the port is not published on IPv6 addresses, because IPv6 clients would bypass the user's rules in
-   * DOCKER-USER. `::1` is still included, because clients of `localhost` try it first.
+   * Set if the port is not published on IPv6 addresses, because IPv6 clients would bypass the user's
+   * firewall rules. `::1` is still included, because clients of `localhost` try it first.
    */
   readonly isIpv4Only?: true
   /** True if the port belongs to one container. `at` then has addresses only, as in `--publish 127.0.0.1:80:80`. */
@@ -60,6 +62,8 @@ export interface PublishedPort extends HostPortClaim {
   readonly idleMs?: number
   /** True if containers see this node's address instead of the client's. */
   readonly hidesClient: boolean
+  /** Absent for a port in host mode, of which the firewall always sees `targetPort`. */
+  readonly firewall?: FirewallView
 }
 
 /** The host addresses, possibly wildcards, on which Skep has reserved a port to keep other processes from using it. */
@@ -77,15 +81,19 @@ export type ClaimedPort = Pick<HostPortClaim, 'protocol' | 'port' | 'at' | 'limi
 export const claimKey = ({ protocol, port, at, limits = [] }: ClaimedPort): string =>
   [[`${protocol}/${port}`, ...at], ...limits].map((list) => list.join(' ')).join(' & ')
 
-/** Whether a port of the routing mesh is in both lists, but at different addresses. */
-export function haveMoved(before: readonly HostPortClaim[], now: readonly HostPortClaim[]): boolean {
+/** Whether a port of the routing mesh is in both lists, but at different addresses or under other firewall rules. */
+export function haveMoved(before: readonly PublishedPort[], now: readonly PublishedPort[]): boolean {
   const known = new Map(
     before.filter(({ isHostMode }) => !isHostMode).map((claim) => [formatPort(claim), claim]),
   )
   return now.some((claim) => {
     const old = known.get(formatPort(claim))
     if (old === undefined || old === claim || claim.isHostMode) return false
-    return claimKey(old) !== claimKey(claim) || old.isIpv4Only !== claim.isIpv4Only
+    return (
+      claimKey(old) !== claimKey(claim) ||
+      old.isIpv4Only !== claim.isIpv4Only ||
+      !isDeepStrictEqual(old.firewall?.ports, claim.firewall?.ports)
+    )
   })
 }
 
@@ -123,16 +131,24 @@ export function collide(a: HostSocket, b: HostSocket): boolean {
   )
 }
 
-export const hostModePorts = memoize(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
-  hostPorts.map((hostPort) => ({
-    ...toClaim(hostPort),
-    isHostMode: true,
-    to: { host: addresses[0] ?? '', port: hostPort.containerPort },
-    targetPort: hostPort.containerPort,
-    targets: addresses,
-    balancing: 'roundrobin',
-    hidesClient: false,
-  })),
+export const hostModePorts = memoize(
+  ({ addresses, hostPorts }: GatewayEndpoint, userRules: UserRules = []): readonly PublishedPort[] =>
+    hostPorts.map((hostPort) => {
+      const claim = toClaim(hostPort)
+      const to = { host: addresses[0] ?? '', port: hostPort.containerPort }
+      const view = { ports: { ip: to.port, ip6: to.port } }
+      return {
+        ...claim,
+        ...(claim.at.length === 0 &&
+          isRestricted(userRules, { ...claim, address: to.host }, view, true) && { isIpv4Only: true }),
+        isHostMode: true,
+        to,
+        targetPort: to.port,
+        targets: addresses,
+        balancing: 'roundrobin',
+        hidesClient: false,
+      }
+    }),
 )
 
 /** Returns the ports of the routing mesh, which all nodes publish. */
@@ -173,15 +189,17 @@ function narrowPort(
   endpoints: readonly DataPathEndpoint[],
   userRules: UserRules | undefined,
 ): PublishedPort {
+  const counted = endpoints.filter(({ serving, phase }) => serving || phase !== undefined)
+  const targetPorts = new Set(counted.map((endpoint) => findTargetPort(endpoint, port)))
+  const { firewall, isGuarded } = judgeFirewall(port, [port.targetPort, ...targetPorts], userRules)
   const places: PublishedPlace[] = [port]
   let { hidesClient } = port
-  for (const endpoint of endpoints) {
-    if (!endpoint.serving && endpoint.phase === undefined) continue
+  for (const endpoint of counted) {
     // Check a task without options of its own too. Its target port may differ, and `skep.publish-addr` can depend on
     // that.
     const own: PublishOptions = endpoint.publishOptions ?? service.options
     const at = findAddresses(own.publishAddr)(port.port, findTargetPort(endpoint, port), port.protocol)
-    places.push(publishedAt(port, at, userRules))
+    places.push(publishedAt(at, isGuarded))
     // Hide the client only if every task asks for that. A server with an allow list may trust the nodes' addresses.
     if (own.ingress !== 'snat') hidesClient = false
   }
@@ -189,7 +207,14 @@ function narrowPort(
   const isIpv4Only = places.some((place) => place.isIpv4Only)
   const [at = [], ...limits] = lists.values()
   if (isIpv4Only && at.length > 0) limits.push(['0.0.0.0', '::1'])
-  return { ...port, at, hidesClient, ...(limits.length > 0 && { limits }), ...(isIpv4Only && { isIpv4Only }) }
+  return {
+    ...port,
+    at,
+    hidesClient,
+    firewall,
+    ...(limits.length > 0 && { limits }),
+    ...(isIpv4Only && { isIpv4Only }),
+  }
 }
 
 const findAddresses = memoize(publishAddrsOfPorts)
@@ -230,9 +255,11 @@ const servicePorts = memoize(
       // A single invalid port would make nftables refuse all rules.
       if (PublishMode === 'host' || !isPort(port) || !isPort(targetPort)) continue
       const claim = { protocol: parseProtocol(Protocol), port, to: { host: router, port } }
+      const { firewall, isGuarded } = judgeFirewall(claim, [targetPort], userRules)
       ports.push({
         ...claim,
-        ...publishedAt(claim, publishAddrsFor(port, targetPort, claim.protocol), userRules),
+        ...publishedAt(publishAddrsFor(port, targetPort, claim.protocol), isGuarded),
+        firewall,
         isHostMode: false,
         ...(service.forcedUpdates !== undefined && { forcedUpdates: service.forcedUpdates }),
         targetPort,
@@ -248,16 +275,21 @@ const servicePorts = memoize(
 
 type PublishedPlace = Pick<HostPortClaim, 'at' | 'isIpv4Only'>
 
-/** Returns the host addresses on which a port is published. @param at the port's entries in `skep.publish-addr`. */
-function publishedAt(
+/** Returns the port that the host's firewall sees, and whether the user's rules restrict it. */
+function judgeFirewall(
   { protocol, port, to }: Pick<HostPortClaim, 'protocol' | 'port' | 'to'>,
-  at: readonly string[],
+  targetPorts: readonly [number, ...number[]],
   userRules: UserRules = [],
-): PublishedPlace {
+) {
+  const destination = { protocol, port, address: to.host }
+  const firewall = chooseFirewallView(userRules, destination, targetPorts)
+  return { firewall, isGuarded: isRestricted(userRules, destination, firewall, false) }
+}
+
+/** Returns the host addresses on which a port is published. @param at the port's entries in `skep.publish-addr`. */
+function publishedAt(at: readonly string[], isGuarded: boolean): PublishedPlace {
   if (at.includes('0.0.0.0') && at.includes('::')) return { at: [] }
-  if (at.length === 0 && isRestricted(userRules, { protocol, port, address: to.host }))
-    return { at, isIpv4Only: true }
-  return { at }
+  return at.length === 0 && isGuarded ? { at, isIpv4Only: true } : { at }
 }
 
 /**

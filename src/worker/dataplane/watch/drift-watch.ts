@@ -7,7 +7,8 @@ import type { Applied, Namespace } from '../apply/namespace.js'
 import type { CommandRunner } from '../apply/command-runner.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import type { UserRules } from '../plan/user-rules.js'
+import { readNftablesRules } from '../user-rules/read.js'
+import type { UserRules } from '../user-rules/rule.js'
 import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Throttle, type ThrottleOptions } from './throttle.js'
@@ -39,7 +40,7 @@ export interface DriftTarget {
   partIds(): readonly string[]
   /** Rereads the host's addresses, checks firewalld, and reapplies the configuration that depends on them. */
   refreshHost(): Promise<void>
-  /** Receives the current rules of the iptables chain DOCKER-USER. @param rules undefined if `iptables` has failed. */
+  /** Receives the user's current rules for forwarded packets. @param rules undefined if `iptables` has failed. */
   setUserRules(rules: UserRules | undefined): Promise<void>
   /** Runs the data plane's other periodic maintenance, such as checking that the IPv6 proxy is still running. */
   maintain(): Promise<void>
@@ -68,6 +69,7 @@ interface WatchedPart {
 export class DriftWatch implements PartObserver {
   readonly #env: Env
   readonly #target: DriftTarget
+  readonly #runner: CommandRunner
   readonly #iptables: Iptables
   readonly #legacy = new LegacyIptables()
   readonly #watched = new Map<string, WatchedPart>()
@@ -83,6 +85,7 @@ export class DriftWatch implements PartObserver {
   constructor(env: Env, runner: CommandRunner, target: DriftTarget) {
     this.#env = env
     this.#target = target
+    this.#runner = runner
     this.#iptables = new Iptables(runner)
     this.#iptablesCheck = this.#throttle(checkingIptables, () => this.#checkIptables())
     this.#hostRead = this.#throttle(readingHost, () => target.refreshHost())
@@ -235,9 +238,12 @@ export class DriftWatch implements PartObserver {
     const host = this.#watched.get(hostPart)
     if (host?.desired.iptables === undefined) return
     // If iptables fails, treat that as drift. The repair then reports the error and is retried.
-    const differences = await this.#iptables.differences(host.desired.iptables).catch(() => undefined)
+    const [differences, ofNftables] = await Promise.all([
+      this.#iptables.differences(host.desired.iptables).catch(() => undefined),
+      readNftablesRules(this.#runner),
+    ])
     if (differences === undefined || differences.length > 0) this.#invalidate(hostPart, 'iptables')
-    await this.#target.setUserRules(differences === undefined ? undefined : this.#iptables.userRules)
+    await this.#target.setUserRules(differences && [...this.#iptables.userRules, ...ofNftables])
   }
 
   #findLegacyTables(): void {

@@ -1,6 +1,8 @@
 import { isOurHostDevice } from '../apply/kernel.js'
 import { getEntryId } from '../netlink/entries.js'
 import { hostMac } from '../plan/uplink.js'
+import { isEngineChain } from '../user-rules/iptables-listing.js'
+import { isManagedTable } from '../user-rules/nftables-listing.js'
 import type { NftEvent } from './nft-events.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
@@ -38,12 +40,12 @@ export class HostRouting {
   }
 }
 
-/** Whether an iptables-nft event affects a chain that Skep adds rules to, or a chain that those rules jump to. */
-export function changesIptables(event: NftEvent): boolean {
-  if (event.kind === 'commit' || !/^ip6? filter$/.test(event.table)) return false
-  return (
-    event.kind === 'table' || /^(INPUT$|OUTPUT$|FORWARD$|DOCKER-USER$|DOCKER-ISOLATION-)/.test(event.chain)
-  )
+/** Whether an nftables event may affect Skep's rules in iptables, or the user's rules for forwarded packets. */
+export function changesFilters(event: NftEvent): boolean {
+  if (event.kind === 'commit') return false
+  const [family = '', table = ''] = event.table.split(' ')
+  if (family === 'other' || isManagedTable(table) || /^ip6? (nat|raw|mangle)$/.test(event.table)) return false
+  return !isEngineChain(event.chain) || event.chain.startsWith('DOCKER-ISOLATION-')
 }
 
 /**

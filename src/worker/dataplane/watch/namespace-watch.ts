@@ -9,7 +9,7 @@ import { listLinks } from '../netlink/requests.js'
 import { decodeLinkEvent, decodeRouteEvent, routeGroups, type LinkEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
-import { changesFirewall, changesIptables, changesUnderlay, HostRouting } from './host-changes.js'
+import { changesFirewall, changesFilters, changesUnderlay, HostRouting } from './host-changes.js'
 import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
 /** The subject of a kernel notification: Skep's state (`own`), the host's iptables, or its other settings. */
@@ -188,7 +188,7 @@ export class NamespaceWatch {
     const event = decodeNftEvent(message)
     this.#transactions.add(event)
     if (!this.#isHost) return
-    if (changesIptables(event)) this.#onChange('iptables')
+    if (changesFilters(event)) this.#onChange('iptables')
     if (changesFirewall(event)) this.#onChange('host')
   }
 }

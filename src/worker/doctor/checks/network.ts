@@ -51,15 +51,17 @@ export const networkChecks = [
     return verdicts
   }),
   check('firewall', 'missedRules', (rules) =>
-    rules.map(({ rule, port }) =>
-      affecting(
+    rules.map(({ chain, text, verdict, port }) => {
+      // Each rule of iptables starts with an option.
+      const match = /^[-!]/.test(text) ? '-m conntrack --ctorigdstport' : 'ct original proto-dst'
+      return affecting(
         { port },
         warn(
-          `the rule "${rule}" of chain DOCKER-USER does not close the published port ${port}, because it names the container's port`,
-          `Add the same rule with "-m conntrack --ctorigdstport ${parseInt(port, 10)}" as its port. If the port should be open, end that rule with "-j RETURN"`,
+          `the rule "${text}" of chain ${chain} does not ${verdict === 'stop' ? 'close' : 'open'} the published port ${port}, because it names the container's port, and other rules decide on the published one`,
+          `Add the same rule with "${match} ${parseInt(port, 10)}" as its port${verdict === 'stop' ? '' : '. If the port should stay closed, let that rule drop its packets'}`,
         ),
-      ),
-    ),
+      )
+    }),
   ),
   check('DNS', 'dataPathConditions', (conditions) =>
     conditions

@@ -12,7 +12,20 @@ const deliberate = (name: ProfileName) => ({
   'task → host port of its host': `seen as 172.${name === 'mtu-1400' ? 30 : 18}.0.x`,
   'task → mesh port of its host': 'answered',
   ...meshOverIpv6(name),
+  ...hostModeOverIpv6(name),
 })
+
+/** Docker's proxy lets IPv6 clients bypass DOCKER-USER. Skep refuses them where the internet has no IPv4 access. */
+function hostModeOverIpv6(name: ProfileName): Record<string, string> {
+  const docker = recorded(name)
+  const bypasses = Object.keys(docker).filter(
+    (probe) =>
+      probe.includes('IPv6 → host port') &&
+      docker[probe]?.startsWith('seen as') &&
+      docker[probe.replace(', IPv6', '')] === 'no answer',
+  )
+  return Object.fromEntries(bypasses.map((probe) => [probe, 'rejected']))
+}
 
 /**
  * Returns the results of the routing mesh's IPv6 probes that pass INPUT. The recorded Docker lets them hang. Skep
@@ -27,8 +40,7 @@ function meshOverIpv6(name: ProfileName): Record<string, string> {
     const isPort80 = / 80:81(, large)?$/.test(probe)
     const ofHostPort = docker[probe.replace(/mesh port [\d:]+/, 'host port 9081:81')]
     if (!(inputOpensPort80 && isPort80) && !ofHostPort?.startsWith('seen as')) continue
-    const isRestricted = name === 'ufw-docker' || (restrictsOtherPorts && !isPort80)
-    results[probe] = isRestricted ? 'rejected' : 'answered'
+    results[probe] = restrictsOtherPorts && !isPort80 ? 'rejected' : 'answered'
   }
   return results
 }

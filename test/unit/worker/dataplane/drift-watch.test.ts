@@ -288,7 +288,7 @@ test("a change of iptables is repaired only if Skep's rules differ", async (t) =
     kernel.notify('netfilter', undefined, ...transaction(2, 'filter', chain))
     return within()
   }
-  assert.deepEqual([await change(), runner.take().length], [[], 2])
+  assert.deepEqual([await change(), runner.take().length], [[], 3])
   runner.outputs['iptables -w'] = ''
   assert.deepEqual(await change('DOCKER'), [])
   assert.deepEqual(await change(), [
@@ -297,7 +297,7 @@ test("a change of iptables is repaired only if Skep's rules differ", async (t) =
   ])
   runner.outputs['iptables -w'] = new Error('locked')
   assert.deepEqual(await change(), ['repair host'])
-  assert.deepEqual([userRules[0], userRules.at(-1)], [[[], []], undefined])
+  assert.deepEqual([userRules[0], userRules.at(-1)], [[], undefined])
   observe('host', emptyNamespace)
   assert.deepEqual(await change(), [])
 })
@@ -434,7 +434,7 @@ test('legacy iptables is polled once the host uses it, and the same damage is re
   assert.deepEqual([await within(), runner.take()], [[], []])
   root.write(legacyNames, 'filter\n')
   const rules = legacyRules(kernel)
-  assert.deepEqual([await within(5000), runner.take().length], [[], 2])
+  assert.deepEqual([await within(5000), runner.take().length], [[], 3])
   const before = kernel.sockets.length
   assert.deepEqual([await within(8000), runner.take(), kernel.sockets.length - before], [[], [], 20])
   rules.writeUInt8(1, 0)

@@ -13,7 +13,7 @@ import { hostMac, uplinkMac } from '../../../../src/worker/dataplane/plan/uplink
 import { EntryChanges } from '../../../../src/worker/dataplane/watch/entry-changes.js'
 import {
   changesFirewall,
-  changesIptables,
+  changesFilters,
   changesUnderlay,
   HostRouting,
 } from '../../../../src/worker/dataplane/watch/host-changes.js'
@@ -251,30 +251,31 @@ function nftEvent(type: number, family = 2, table = '', chain = '') {
   return decodeNftEvent({ type: 0xa00 | type, flags: 0, sequence: 0, payload: Buffer.concat(parts) })
 }
 
-test("an nftables event concerns Skep's iptables rules, another firewall, or neither", () => {
-  const cases: readonly (readonly [iptables: boolean, firewall: boolean, ...Parameters<typeof nftEvent>])[] =
-    [
-      [false, false, 15],
-      [true, true, 2, 2, 'filter'],
-      [true, false, 6, 10, 'filter', 'FORWARD'],
-      [true, false, 3, 2, 'filter', 'DOCKER-ISOLATION-STAGE-2'],
-      [true, false, 6, 2, 'filter', 'DOCKER-USER'],
-      [false, false, 6, 2, 'filter', 'MY-INPUT'],
-      [false, false, 6, 2, 'nat', 'INPUT'],
-      [false, true, 6, 2, 'filter', 'myForward'],
-      [false, true, 6, 1, 'filter', 'FORWARD'],
-      [false, false, 9, 1, 'filter'],
-      [false, true, 6, 2, 'filter2', 'FORWARD'],
-      [false, false, 6, 2, 'filter', 'INPUT_direct'],
-      [false, false, 6, 2, 'filter', 'FORWARD_direct'],
-      [true, false, 6, 2, 'filter', 'INPUT'],
-      [false, false, 6, 1, 'skep_probe', 'sk_in'],
-      [false, false, 6, 1, 'skep', 'sk_in'],
-      [false, true, 6, 1, 'skeptic', 'sk_in'],
-    ]
-  for (const [iptables, firewall, ...args] of cases) {
+test('an nftables event concerns the filter rules, another firewall, or neither', () => {
+  const cases: readonly (readonly [filters: boolean, firewall: boolean, ...Parameters<typeof nftEvent>])[] = [
+    [false, false, 15],
+    [true, true, 2, 2, 'filter'],
+    [true, false, 6, 10, 'filter', 'FORWARD'],
+    [true, false, 3, 2, 'filter', 'DOCKER-ISOLATION-STAGE-2'],
+    [true, false, 6, 2, 'filter', 'DOCKER-USER'],
+    [true, false, 6, 2, 'filter', 'MY-INPUT'],
+    [false, false, 6, 2, 'nat', 'INPUT'],
+    [true, true, 6, 2, 'filter', 'myForward'],
+    [true, true, 6, 1, 'filter', 'FORWARD'],
+    [true, false, 9, 1, 'filter'],
+    [false, false, 6, 2, 'filter', 'DOCKER'],
+    [false, true, 6, 2, 'docker-bridges', 'filter-FORWARD'],
+    [true, true, 6, 2, 'filter2', 'FORWARD'],
+    [true, false, 6, 2, 'filter', 'INPUT_direct'],
+    [true, false, 6, 2, 'filter', 'FORWARD_direct'],
+    [true, false, 6, 2, 'filter', 'INPUT'],
+    [false, false, 6, 1, 'skep_probe', 'sk_in'],
+    [false, false, 6, 1, 'skep', 'sk_in'],
+    [true, true, 6, 1, 'skeptic', 'sk_in'],
+  ]
+  for (const [filters, firewall, ...args] of cases) {
     const event = nftEvent(...args)
-    assert.deepEqual([changesIptables(event), changesFirewall(event)], [iptables, firewall], args.join(' '))
+    assert.deepEqual([changesFilters(event), changesFirewall(event)], [filters, firewall], args.join(' '))
   }
 })
 
