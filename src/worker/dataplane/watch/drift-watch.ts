@@ -184,7 +184,10 @@ export class DriftWatch implements PartObserver {
         if (watch.hasForeignRules(applied)) this.#invalidate(id, 'nftables')
         const reason = watch.findDrift(applied)
         if (watch.hasForeignSysctls(applied, changes)) this.#invalidate(id, 'sysctls')
-        if (reason !== undefined) this.#invalidate(id, 'anything', reason)
+        if (reason === undefined) return
+        this.#invalidate(id, 'anything', reason)
+        // The reason may be lost notifications, among them one about the user's rules.
+        if (id === hostPart) this.#iptablesCheck.request()
       } catch (error) {
         this.#invalidate(id, 'anything', errorText(error))
       }
