@@ -50,7 +50,8 @@ function rewritePort(
       const family = getFamily(router)
       // REJECT answers only packets with a valid checksum. `th` leaves the checksum alone: 0 means that UDP has none.
       return ['tcp dport', 'udp checksum != 0 udp dport', 'meta l4proto { udp, sctp } th dport'].map(
-        (field) => `${family.ip} daddr ${router} ct status dnat ${field} set ${port(family)} accept`,
+        (field) =>
+          `${family.ip} daddr ${router} ct direction original ct status dnat ${field} set ${port(family)} accept`,
       )
     }),
   ])

@@ -12,6 +12,8 @@ import {
   parseNftTable,
 } from '../../../../src/worker/dataplane/user-rules/nftables-listing.js'
 import { unreadableChain, type UserRules } from '../../../../src/worker/dataplane/user-rules/rule.js'
+import { seededRandom } from '../../../lib/fakes/simulated-env.js'
+import { seeds } from '../../../sim/seeds.js'
 
 const destination = { protocol: 'tcp', port: 8080, address: '172.18.0.2' }
 const dropAll = '-i eth0 -j DROP'
@@ -227,3 +229,50 @@ test('only the user’s own forward chains are read from nftables, and only thei
   assert.deepEqual(findForwardTables([...others, own].join('\n')), [{ family: 'inet', name: 'wall' }])
   assert.deepEqual(findPortSets(own), ['web'])
 })
+
+for (const seed of seeds(1))
+  test(`both syntaxes give one port, which admits no stranger whom the published port stops (seed ${seed})`, () => {
+    const random = seededRandom(seed)
+    const pick = <T>(...items: readonly T[]) => items[Math.floor(random() * items.length)]
+    for (let round = 0; round < 500; round++) {
+      const rules = Array.from({ length: 1 + (round % 5) }, () => ({
+        source: pick(undefined, undefined, 'office', 'others'),
+        input: pick(undefined, undefined, 'eth0', 'wg0'),
+        port: pick(undefined, 80, 80, 8080, 443),
+        isNegated: random() < 0.15,
+        drops: random() < 0.5,
+      }))
+      const ofIptables = rules.map(({ source, input, port, isNegated, drops }) =>
+        [
+          source && `${source === 'others' ? '! ' : ''}-s 192.0.2.0/24`,
+          input && `-i ${input}`,
+          port && `-p tcp -m tcp ${isNegated ? '! ' : ''}--dport ${port}`,
+          `-j ${drops ? 'DROP' : 'ACCEPT'}`,
+        ]
+          .filter(Boolean)
+          .join(' '),
+      )
+      const ofNft = rules.map(({ source, input, port, isNegated, drops }) =>
+        [
+          source && `ip saddr ${source === 'others' ? '!= ' : ''}192.0.2.0/24`,
+          input && `iifname "${input}"`,
+          port && `tcp dport ${isNegated ? '!= ' : ''}${port}`,
+          drops ? 'drop' : 'accept',
+        ]
+          .filter(Boolean)
+          .join(' '),
+      )
+      const shown = viewOf(iptables(ofIptables)).ports.ip
+      assert.equal(viewOf(nft(ofNft)).ports.ip, shown, ofNft.join('\n'))
+      for (const input of ['eth0', 'eth1', 'wg0']) {
+        const stops = (seen: number) =>
+          rules.find(
+            (rule) =>
+              rule.source !== 'office' &&
+              (rule.input ?? input) === input &&
+              (rule.port === undefined || (rule.port === seen) !== rule.isNegated),
+          )?.drops === true
+        assert.ok(stops(shown) || !stops(8080), [input, ...ofIptables].join('\n'))
+      }
+    }
+  })
