@@ -61,7 +61,7 @@ import { SavedGateway } from './saved-gateway.js'
 import { filterUsableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 import { Iptables } from './apply/iptables.js'
-import { readNftablesRules } from './user-rules/read.js'
+import { readNftablesRules } from './apply/user-nftables.js'
 import { unreadableChain, type UserRules } from './user-rules/rule.js'
 import Type from 'typebox'
 

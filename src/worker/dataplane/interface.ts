@@ -3,7 +3,7 @@ import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { WantedPort } from '../../model/networks/host-ports.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
-import type { FirewallView } from './plan/user-rules.js'
+import type { FirewallView } from './user-rules/rule.js'
 
 /** A port of the host, and the container's port to which it leads. */
 export interface MappedPort extends WantedPort {

@@ -1,4 +1,4 @@
-import type { MissedRule } from '../dataplane/plan/user-rules.js'
+import type { MissedRule } from '../dataplane/user-rules/rule.js'
 import type { MeasuredDisk } from '../../model/nodes/disk.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { EngineInfo } from '../../client/responses.js'

@@ -16,8 +16,8 @@ import { byId, selectTargets, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { memoize } from '../../../env/memoize.js'
-import { chooseFirewallView, isRestricted, type FirewallView } from './user-rules.js'
-import type { UserRules } from '../user-rules/rule.js'
+import { chooseFirewallView, isRestricted } from './user-rules.js'
+import type { FirewallView, UserRules } from '../user-rules/rule.js'
 
 /**
  * Computes which host ports this node publishes, and the containers behind each one. A port in host mode belongs to one

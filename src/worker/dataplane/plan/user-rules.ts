@@ -5,25 +5,22 @@
 // unless that would undo a rule for the published port, or admit clients that are refused at the published port.
 import { memoize } from '../../../env/memoize.js'
 import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
-import { dockerUserChain, isOfContainers, type UserRule, type UserRules } from '../user-rules/rule.js'
+import {
+  dockerUserChain,
+  isOfContainers,
+  type FirewallView,
+  type UserRule,
+  type UserRules,
+} from '../user-rules/rule.js'
 import type { Family } from './families.js'
 
 /** A published port, as its clients' packets leave the host. */
-export interface Destination {
+interface Destination {
   readonly protocol: string
   readonly port: number
   /** The IPv4 address to which the host translates. */
   readonly address: string
 }
-
-export interface FirewallView {
-  /** The destination port that the host's forward chains see, in each IP family. */
-  readonly ports: Readonly<Record<Family['ip'], number>>
-  /** A rule that names only the container's port, and that has no effect, because the firewall sees the other one. */
-  readonly missedRule?: MissedRule
-}
-
-export type MissedRule = Pick<UserRule, 'chain' | 'text' | 'verdict'>
 
 /** The rules of each chain that concern a destination, whatever port they name. */
 type Chains = readonly (readonly UserRule[])[]

@@ -12,7 +12,7 @@ import {
   type UserRules,
 } from './rule.js'
 
-export interface NftTable {
+export interface UserTable {
   readonly family: UserChain['family']
   readonly name: string
 }
@@ -22,7 +22,7 @@ export const isManagedTable = (name: string): boolean =>
   /^(skep|skep_probe|docker-bridges|netavark)$/.test(name)
 
 /** Returns the tables that have a forward chain of the user's. @param listing the output of `nft list chains`. */
-export function findForwardTables(listing: string): readonly NftTable[] {
+export function findForwardTables(listing: string): readonly UserTable[] {
   return listing.split(/^table /m).flatMap((block) => {
     const [family, name = ''] = block.split(' ', 2)
     if (family !== 'ip' && family !== 'ip6' && family !== 'inet') return []
@@ -41,7 +41,7 @@ export const findPortSets = (listing: string): readonly string[] => [
  * @param sets the output of `nft list set` for each set of `findPortSets`.
  */
 export function parseNftTable(
-  { family, name: table }: NftTable,
+  { family, name: table }: UserTable,
   listing: string,
   sets: ReadonlyMap<string, string>,
 ): UserRules {

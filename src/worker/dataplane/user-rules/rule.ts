@@ -38,6 +38,15 @@ export interface UserChain {
 
 export type UserRules = readonly UserChain[]
 
+export interface FirewallView {
+  /** The destination port that the host's forward chains see, in each IP family. */
+  readonly ports: Readonly<Record<'ip' | 'ip6', number>>
+  /** A rule that names only the container's port, and that has no effect, because the firewall sees the other one. */
+  readonly missedRule?: MissedRule
+}
+
+export type MissedRule = Pick<UserRule, 'chain' | 'text' | 'verdict'>
+
 /** The chain in which Docker's users restrict their containers' traffic. */
 export const dockerUserChain = 'DOCKER-USER'
 

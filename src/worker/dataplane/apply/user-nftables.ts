@@ -1,6 +1,6 @@
-import { CommandError, type CommandRunner } from '../apply/command-runner.js'
-import { findForwardTables, findPortSets, parseNftTable } from './nftables-listing.js'
-import { unreadableChain, type UserRules } from './rule.js'
+import { CommandError, type CommandRunner } from './command-runner.js'
+import { findForwardTables, findPortSets, parseNftTable } from '../user-rules/nftables-listing.js'
+import { unreadableChain, type UserRules } from '../user-rules/rule.js'
 
 /** Reads the user's forward chains in nftables. Returns `unreadableChain` if `nft` fails, as during a reload. */
 export async function readNftablesRules(runner: CommandRunner): Promise<UserRules> {
