@@ -106,6 +106,7 @@ function listVolumesOfTasks({ tasks = [] }: SwarmBackend): ReadonlySet<string> {
       ...listTaskMounts(task).map(({ source, target }) => ({ name: source, target })),
       ...(status.container?.volumes ?? []),
       ...(task.assignment?.inherited ?? []),
+      ...(task.assignment?.offered ?? []),
       ...(task.keptVolumes ?? []),
     ]
     for (const { name, target } of volumes)

@@ -1,10 +1,10 @@
 // An engine takes a volume without a container for unused. But a service that is stopped, scaled to 0 or between two
 // runs still needs its data. This file says which volumes of a node `docker volume prune` and `rm` must leave alone.
 import { groupBy } from '../../env/group-by.js'
-import type { LocalVolume, Node, Service } from '../../model/objects.js'
+import type { KeptVolume, LocalVolume, Node, Service, Task } from '../../model/objects.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import { isGlobal } from '../../model/services/service-mode.js'
-import { isLive } from '../../model/tasks/task-predicates.js'
+import { isLive, isMarkedForRemoval } from '../../model/tasks/task-predicates.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import {
   buildReplicaIdentity,
@@ -43,29 +43,35 @@ export function listNeededVolumes(view: View, node: Node, names: readonly string
   })
 }
 
+/** An anonymous volume, with the task that has it or will get it. */
+export interface TaskVolume extends ServiceVolume {
+  readonly task: Task
+}
+
 /** Lists the anonymous volumes on a node that pass to the next task of their slot. */
-export function listInheritableVolumes(view: View, nodeId: string): readonly ServiceVolume[] {
-  const volumes: ServiceVolume[] = []
+export function listInheritableVolumes(view: View, nodeId: string): readonly TaskVolume[] {
+  const volumes: TaskVolume[] = []
   for (const task of view.tasks.by('node', nodeId)) {
     const service = view.services.get(task.serviceId)
-    if (service === undefined || mustComplete(view, service)) continue
-    const inherited = isLive(task) ? (task.assignment?.inherited ?? []) : []
+    // A replica that was scaled away has left its volumes behind.
+    if (service === undefined || mustComplete(view, service) || isMarkedForRemoval(task)) continue
+    const { inherited = [], offered = [] } = (isLive(task) && task.assignment) || {}
     const own = listAnonymousVolumes(task)
     const isOwner = own.length > 0 && findLastOwner(view.tasks.by('slot', slotKey(task)))?.id === task.id
-    for (const { name, target } of isOwner ? own : inherited)
-      if (!isDeclaredScratch(service.spec, target)) volumes.push({ name, service, target })
+    for (const { name, target } of isOwner ? own : [...inherited, ...offered])
+      if (!isDeclaredScratch(service.spec, target)) volumes.push({ name, service, target, task })
   }
   return volumes
 }
 
 /** Lists the anonymous volumes that replicas have left behind on a node. */
-export function listVolumesLeftOn(view: View, nodeId: string) {
+export function listVolumesLeftOn(view: View, nodeId: string): readonly (TaskVolume & KeptVolume)[] {
   const owners = view.tasks.by('node', nodeId).filter(({ status }) => status.container?.volumes)
   const services = new Set(owners.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
   return [...services].flatMap((service) =>
     listLeftVolumes(view, service)
       .filter(({ owner }) => owner.nodeId === nodeId)
-      .map(({ volume }) => ({ ...volume, service })),
+      .map(({ volume, owner }) => ({ ...volume, service, task: owner })),
   )
 }
 

@@ -4,6 +4,7 @@ import { argv, quoteCommand } from '../../model/text/shell.js'
 import { volumeKey } from '../../model/volumes/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
+import { isNeeded } from './anonymous.js'
 import { hasRejoined } from './copies.js'
 import { isKnownData } from './kept-volumes.js'
 import { listCopiesInUse } from './mounts.js'
@@ -35,5 +36,8 @@ function listAnonymousData(view: View, nodeId: string): readonly ServiceVolume[]
   const current = listInheritableVolumes(view, nodeId).filter(
     ({ service, target }) => hasAtMostOneReplica(service.spec) && isKnownData(service, target),
   )
-  return [...new Map([...left, ...current].map((volume) => [volume.name, volume])).values()]
+  const volumes = [...left, ...current]
+  const unneeded = new Set(volumes.filter(({ task, name }) => !isNeeded(task, name)).map(({ name }) => name))
+  const byName = new Map(volumes.map((volume) => [volume.name, volume]))
+  return [...byName.values()].filter(({ name }) => !unneeded.has(name))
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { listInheritableVolumes, listNeededVolumes } from '../../../src/manager/data/needed-volumes.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { isLive, isRunning, runsAsDesired } from '../../../src/model/tasks/task-predicates.js'
@@ -186,6 +187,35 @@ scene('a database waits for a node that was removed', databasePath, async (swarm
   await swarm.manager.control.forgetVolume({ name: volume })
   await swarm.wait()
   assert.notEqual(swarm.running.volume, volume)
+})
+
+scene(
+  'a dead node with a database goes without force once that is forgotten',
+  databasePath,
+  async (swarm) => {
+    const { volume } = swarm.running
+    const id = swarm.tasks[0]?.nodeId ?? assert.fail()
+    await swarm.failNode()
+    await assert.rejects(swarm.manager.control.removeNode({ id, force: false }), /anonymous volume of db/)
+    await swarm.manager.control.forgetVolume({ name: volume })
+    await swarm.wait()
+    await swarm.manager.control.removeNode({ id, force: false })
+  },
+)
+
+scene('no prune takes the volume of a service that is stopped or scaled to 0', '/data', async (swarm) => {
+  const { volume } = swarm.running
+  const { view, control } = swarm.manager
+  const node = view.nodes.get(swarm.tasks[0]?.nodeId) ?? assert.fail()
+  const findRefusal = () => listNeededVolumes(view, node, [volume])[0]?.refusal ?? ''
+  await control.operateService({ id: 'db', action: 'stop' })
+  await swarm.wait()
+  assert.match(findRefusal(), /has the data of service db/)
+  await control.operateService({ id: 'db', action: 'start' })
+  await swarm.wait()
+  await swarm.update(() => ({ Mode: { Replicated: { Replicas: 0 } } }))
+  assert.match(findRefusal(), /service db has left in \/data.*'skep volume rm /)
+  assert.deepEqual(listInheritableVolumes(view, node.id), [])
 })
 
 scene('a database waits for its drained node', databasePath, async (swarm) => {
