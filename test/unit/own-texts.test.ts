@@ -20,7 +20,7 @@ const foreignTexts = {
   'src/worker/dataplane/apply/ruleset.ts': 'nft',
   'src/worker/dataplane/attach/named-namespaces.ts': 'ip',
   'src/worker/dataplane/dns/monitor-process.ts': 'Node.js',
-  'src/worker/executor/dockerd/controller.ts': 'the engine',
+  'src/worker/executor/dockerd/container-creation.ts': 'the engine',
   'src/worker/executor/dockerd/engine-errors.ts': 'the engine',
   'src/worker/executor/dockerd/executor.ts': 'Podman',
   'src/worker/executor/dockerd/file-store.ts': 'the engine',

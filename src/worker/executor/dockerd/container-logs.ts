@@ -1,0 +1,47 @@
+// Reads the log of a task's container.
+import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
+import { DestroyedError } from '../task-errors.js'
+import { isCreated } from './container-states.js'
+import { isNotFound, isUnreadable } from './engine-errors.js'
+import { logQuery, readLog } from './log-reader.js'
+import type { TaskContainer } from './task-container.js'
+
+export async function* readContainerLog(
+  subject: TaskContainer,
+  options: LogOptions,
+  signal: AbortSignal,
+): AsyncGenerator<readonly LogMessage[], void, undefined> {
+  try {
+    const container = options.follow
+      ? await subject.watch.until(signal, (state) => !isCreated(state))
+      : await subject.inspect(signal)
+    if (container === undefined || (!options.stdout && !options.stderr)) return
+    const { api } = subject.host
+    // Podman does not support the `details` option. It also truncates timestamps to seconds, so round `since` down to
+    // avoid losing lines.
+    const details = api.engine.kind !== 'podman'
+    const body = await api.logs(container.Id, logQuery(options, details), signal)
+    const sinceMs = details ? options.sinceMs : wholeSeconds(options.sinceMs)
+    yield* readLog(body, {
+      engine: details ? 'docker' : 'podman',
+      tty: container.Config.Tty,
+      details,
+      sinceMs,
+    })
+  } catch (error) {
+    if (signal.aborted || isNotFound(error) || error instanceof DestroyedError || isUnreadable(error)) return
+    throw error
+  }
+}
+
+export async function findJsonLogPath(
+  subject: TaskContainer,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  // Podman accepts the name `json-file`, but writes another format.
+  if (subject.host.api.engine.kind === 'podman') return undefined
+  const container = await subject.inspect(signal)
+  return (container?.HostConfig?.LogConfig?.Type === 'json-file' && container.LogPath) || undefined
+}
+
+const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
