@@ -22,8 +22,8 @@ import type { TaskFailure } from '../../model/tasks/task-failure.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataChecker } from '../data/checker.js'
-import { HealthTimer } from './health-timer.js'
-import { ListeningWatch } from './listening.js'
+import { HealthTimer } from './task-hooks/health-timer.js'
+import { ListeningWatch } from './task-hooks/listening-watch.js'
 import { failedState, isTransientState, isSameStep, planNextStep, type Step } from './next-step.js'
 
 type Act = Extract<Step, { readonly kind: 'act' }>

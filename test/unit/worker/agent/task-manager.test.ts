@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
-import { ListeningWatch } from '../../../../src/worker/agent/listening.js'
+import { ListeningWatch } from '../../../../src/worker/agent/task-hooks/listening-watch.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import { TaskError, type AssignedTask, type Controller } from '../../../../src/worker/executor/interface.js'
 import { noSuchImage, notHealthyYet } from '../../../../src/worker/executor/task-errors.js'

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { Env } from '../../env/env.js'
-import type { PortFault, PortWait } from '../../model/objects.js'
-import { listenTimeoutMs, type Controller } from '../executor/interface.js'
+import type { Env } from '../../../env/env.js'
+import type { PortFault, PortWait } from '../../../model/objects.js'
+import { listenTimeoutMs, type Controller } from '../../executor/interface.js'
 
 /**
  * Limits the status reports about one wait. Each causes a Raft write, and a container may keep changing its sockets.

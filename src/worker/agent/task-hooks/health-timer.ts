@@ -1,4 +1,4 @@
-import type { Env } from '../../env/env.js'
+import type { Env } from '../../../env/env.js'
 
 const retryMs = 1000
 
