@@ -127,7 +127,7 @@ export interface SwarmBackend {
     | undefined
 }
 
-export type NodeTask = Pick<TaskManager, 'task' | 'status' | 'canStayStopped' | 'keepStopped' | 'endStop'>
+export type NodeTask = Pick<TaskManager, 'task' | 'status' | 'hooks'>
 
 /** The part of a manager that the routes need for reads. */
 export interface ManagerReader {

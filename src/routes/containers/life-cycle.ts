@@ -54,7 +54,8 @@ export function registerLifeCycleRoutes(app: FastifyInstance, context: RouteCont
         if (local === undefined) await names.mustNotBeLeftover(params.id)
         else refuseEndedTask(local, [...(swarm.tasks ?? [])], params.id)
       }
-      if (local?.canStayStopped === true) return relay(reply, await operateTask(local, action, send))
+      if (local?.hooks.clientStop.isAllowed === true)
+        return relay(reply, await operateTask(local, action, send))
 
       const { attachments } = swarm
       const response = await (starts
@@ -112,9 +113,9 @@ async function operateTask(
 ): Promise<EngineResponse> {
   try {
     if (action === 'start') return await send()
-    return await local.keepStopped(send)
+    return await local.hooks.clientStop.begin(send)
   } finally {
-    if (action !== 'stop') local.endStop()
+    if (action !== 'stop') local.hooks.clientStop.end()
   }
 }
 

@@ -624,7 +624,7 @@ export class Agent {
 
   #describeLater(session: SessionClient): void {
     this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
-      for (const manager of this.tasks) manager.checkInterfaces()
+      for (const manager of this.tasks) manager.hooks.isolation.checkInterfaces()
       void this.#findPlugins()
       void this.#sendDescription(session).finally(() => {
         if (this.#stopped === undefined) this.#describeLater(session)

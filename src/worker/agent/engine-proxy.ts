@@ -18,7 +18,7 @@ import type { HostEngine } from '../engine/interface.js'
 /** The local task that a container belongs to. */
 interface ContainerOwner {
   readonly task: { readonly id: string }
-  clientAttached(): void
+  readonly hooks: { readonly attachment: { noteClient(): void } }
 }
 
 /**
@@ -46,7 +46,7 @@ export class EngineProxy {
       const { owner, verb } = await this.#admit(request)
       const { response, output } = await this.#send(request, context)
       if (verb === 'attach' && (response.statusCode === 101 || hijacksWithOk(response)))
-        owner.clientAttached()
+        owner.hooks.attachment.noteClient()
       const mediaType = relayedMediaTypes.find((type) => response.headers['content-type']?.startsWith(type))
       const pathStat = response.headers[pathStatHeader]?.toString()
       return {

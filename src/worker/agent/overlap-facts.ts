@@ -21,7 +21,8 @@ export async function collectOverlapFacts(
     old !== undefined && (receivesTraffic(old.task) || ((await old.resolve()?.listensNow?.(signal)) ?? true))
   const running = measurable(managers)
   const reading = await meter.measure(running)
-  const tasks = managers.flatMap<TaskMemory>(({ task: { id }, lastMemoryBytes }) => {
+  const tasks = managers.flatMap<TaskMemory>(({ task: { id }, hooks }) => {
+    const { lastMemoryBytes } = hooks.usage
     const memoryBytes = reading.tasks.get(id)?.memoryBytes
     // A task that was told to stop also reports its earlier usage, because its replacement will probably need as much.
     if (lastMemoryBytes !== undefined) return { id, memoryBytes: memoryBytes ?? 0, lastMemoryBytes }

@@ -12,7 +12,8 @@ import type { HostEngine } from '../engine/index.js'
 import type { Dependencies, Executor, ProxyContainer, ProxyLink } from '../executor/interface.js'
 import type { NodeVolumes } from '../transfer/volumes/node-volumes.js'
 import type { StoredImages } from './disk/cleaner.js'
-import type { TaskGate, TaskManager } from './task-manager.js'
+import type { TaskGate } from './task-hooks/data.js'
+import type { TaskManager } from './task-manager.js'
 
 /** Creates a feature's part, each time the node starts as a member of a swarm. */
 export type NewWorkerPart = (context: WorkerContext) => WorkerPart

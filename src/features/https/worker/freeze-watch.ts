@@ -53,7 +53,7 @@ export class FreezeWatch {
     const cancel = this.#env.after(usualResponseMs, () => void this.#watchCpu(proxy, () => isOpen))
     try {
       await response
-      proxy.reportFrozen(false)
+      proxy.hooks.proxy.setFrozen(false)
     } catch (error) {
       // The task's own checks report a proxy that has ended, or does not listen.
       this.#env.log.debug({ err: error }, 'cannot reach a proxy')
@@ -64,11 +64,11 @@ export class FreezeWatch {
   }
 
   async #watchCpu(proxy: TaskManager, isWaiting: () => boolean): Promise<void> {
-    for (let before = await proxy.measure(); isWaiting();) {
+    for (let before = await proxy.hooks.usage.measure(); isWaiting();) {
       await sleep(this.#env, stillMs)
-      const now = await proxy.measure()
-      const isStill = now === undefined ? proxy.isPaused : now.cpuSeconds === before?.cpuSeconds
-      if (isWaiting() && isStill) return proxy.reportFrozen(true)
+      const now = await proxy.hooks.usage.measure()
+      const isStill = now === undefined ? proxy.hooks.pause.isPaused : now.cpuSeconds === before?.cpuSeconds
+      if (isWaiting() && isStill) return proxy.hooks.proxy.setFrozen(true)
       before = now
     }
   }

@@ -221,13 +221,13 @@ export class Proxies implements ProxyRoutes {
     const started = this.#started()
     try {
       await this.#inTime(this.#closing.signal, (anySignal) =>
-        Promise.all(started.map((manager) => manager.reloadProxy(anySignal))),
+        Promise.all(started.map((manager) => manager.hooks.proxy.reload(anySignal))),
       )
       onLoaded?.()
     } catch (error) {
       if (this.#closing.signal.aborted) return
       this.#env.log.warn({ err: error }, 'a proxy has not loaded its routes; retrying')
-      for (const manager of started) manager.recheckListening()
+      for (const manager of started) manager.hooks.listening.recheck()
       this.#cancelRetry()
       this.#cancelRetry = this.#env.after(timeoutMs, () => void this.#reload())
     }

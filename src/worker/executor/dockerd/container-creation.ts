@@ -24,54 +24,58 @@ import { ownerLabel } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
-import { engineStep, type TaskContainer } from './task-container.js'
+import { engineStep, type ControlledContainer } from './controlled-container.js'
 
 const conflictRetryMs = 100
 const conflictAttempts = 50
 
 export class ContainerCreation {
-  readonly #subject: TaskContainer
+  readonly #container: ControlledContainer
   /**
    * The image's name, if an earlier `prepare` stopped after the pull because the predecessor still held the cluster
    * volumes. The next `prepare` skips the pull, because the service is down by then.
    */
   #image: string | undefined
 
-  constructor(subject: TaskContainer) {
-    this.#subject = subject
+  constructor(container: ControlledContainer) {
+    this.#container = container
   }
 
   async prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void> {
     signal.throwIfAborted()
-    const task = this.#subject.task
+    const task = this.#container.task
     const { Mounts = [] } = requireContainerSpec(task)
     const image = getEngineImage(task)
     // Validate first, so that an invalid task leaves nothing behind.
-    checkMountOptions(Mounts, this.#subject.host.api.engine.apiVersion)
-    const files = planFiles(task, this.#subject.dependencies)
-    if (!awaitsVolumes(task)) buildContainerConfig(task, this.#subject.dependencies)
+    checkMountOptions(Mounts, this.#container.host.api.engine.apiVersion)
+    const files = planFiles(task, this.#container.dependencies)
+    if (!awaitsVolumes(task)) buildContainerConfig(task, this.#container.dependencies)
     await engineStep(signal, async () => {
-      if ((await this.#subject.inspectNamed(signal)) !== undefined) return
-      const { images, cache } = this.#subject.host
+      if ((await this.#container.inspectNamed(signal)) !== undefined) return
+      const { images, cache } = this.#container.host
       const Image =
-        this.#image ?? (await images.obtain(image, task, this.#subject.dependencies, signal, onProgress))
+        this.#image ?? (await images.obtain(image, task, this.#container.dependencies, signal, onProgress))
       const details = await cache.inspect(Image, signal)
-      checkPlatform(systemFiles, image, details, this.#subject.dependencies.node)
+      checkPlatform(systemFiles, image, details, this.#container.dependencies.node)
       if (awaitsVolumes(task)) {
         this.#image = Image
         return
       }
       this.#image = undefined
 
-      const accepted = await acceptOfferedVolumes(this.#subject.host.api, task, Image, signal)
+      const accepted = await acceptOfferedVolumes(this.#container.host.api, task, Image, signal)
       const body = await this.#prepareCreateBody(withAcceptedVolumes(task, accepted), files, Image, signal)
       try {
-        const limited = await this.#subject.host.logLimits.apply(body, signal, task.origin?.logLimitBytes)
-        const isPodman = this.#subject.host.api.engine.kind === 'podman'
+        const limited = await this.#container.host.logLimits.apply(body, signal, task.origin?.logLimitBytes)
+        const isPodman = this.#container.host.api.engine.kind === 'podman'
         const json = isPodman ? forPodman(limited) : limited
-        this.#subject.unstartedId = await this.#subject.host.api.createContainer(taskName(task), json, signal)
+        this.#container.unstartedId = await this.#container.host.api.createContainer(
+          taskName(task),
+          json,
+          signal,
+        )
       } catch (error) {
-        this.#subject.unstartedId = await this.#recoverFromCreateError(error, image, signal)
+        this.#container.unstartedId = await this.#recoverFromCreateError(error, image, signal)
       }
     })
   }
@@ -83,16 +87,16 @@ export class ContainerCreation {
     Image: string,
     signal: AbortSignal,
   ): Promise<ContainerCreateBody> {
-    const { env, api, networks, socketMounts, owner } = this.#subject.host
-    const { isPreflight = false } = this.#subject.dependencies
+    const { env, api, networks, socketMounts, owner } = this.#container.host
+    const { isPreflight = false } = this.#container.dependencies
     if (!isPreflight) await this.#createVolumes(signal)
     // Yield to the event loop. All tasks that waited for one pull get here at once, and each expands its templates.
     await ownTurn(env)
-    await checkConfinedVolumes(api, task, buildContainerConfig(task, this.#subject.dependencies), signal)
+    await checkConfinedVolumes(api, task, buildContainerConfig(task, this.#container.dependencies), signal)
     const network = await networks.plan(task, signal)
     const fileMounts = await this.writeFiles(files, Image, signal)
 
-    const config = buildContainerConfig(task, this.#subject.dependencies, fileMounts, network)
+    const config = buildContainerConfig(task, this.#container.dependencies, fileMounts, network)
     let Mounts = config.HostConfig?.Mounts ?? []
     // A preflight is a dry run of `prepare`, so it must not create volumes or directories.
     if (isPreflight) Mounts = Mounts.filter((mount) => !mayBeNew(mount))
@@ -101,7 +105,8 @@ export class ContainerCreation {
       api.engine.apiVersion,
     )
 
-    if (this.#subject.networkOwner !== undefined) body = await this.#subject.networkOwner.join(body, signal)
+    if (this.#container.networkOwner !== undefined)
+      body = await this.#container.networkOwner.join(body, signal)
     if (usesDiscovery(task.serviceAnnotations.labels)) body = await this.#mountDiscoverySocket(body, signal)
     else if (socketMounts !== undefined) body = await socketMounts.redirect(body)
     return { ...body, Image, Labels: { ...body.Labels, [ownerLabel]: owner.label } }
@@ -115,11 +120,11 @@ export class ContainerCreation {
     config: ContainerCreateBody,
     signal: AbortSignal,
   ): Promise<ContainerCreateBody> {
-    const { api, socketMounts } = this.#subject.host
+    const { api, socketMounts } = this.#container.host
     if (socketMounts === undefined)
       throw new TaskError(`${apiLabel}=discover needs a skepd that runs on Linux`)
     const mounts =
-      buildContainerConfig(this.#subject.task, this.#subject.dependencies).HostConfig?.Mounts ?? []
+      buildContainerConfig(this.#container.task, this.#container.dependencies).HostConfig?.Mounts ?? []
     const listSources = (type: string) =>
       mounts
         .filter(({ Type }) => Type === type)
@@ -137,11 +142,11 @@ export class ContainerCreation {
     }
     // Leave cluster volumes out of the bind mounts to check. If skepd spawned the engine, their plugins mount them
     // inside skepd's own data root.
-    const mounted = (this.#subject.task.assignment?.volumes ?? []).map(({ id }) =>
-      this.#subject.dependencies.volumePath?.(id),
+    const mounted = (this.#container.task.assignment?.volumes ?? []).map(({ id }) =>
+      this.#container.dependencies.volumePath?.(id),
     )
     const binds = listSources('bind').filter((path) => !mounted.includes(path))
-    return socketMounts.restrict(this.#subject.task.id, config, { binds, volumes })
+    return socketMounts.restrict(this.#container.task.id, config, { binds, volumes })
   }
 
   async writeFiles(
@@ -149,30 +154,30 @@ export class ContainerCreation {
     image: string,
     signal: AbortSignal,
   ): Promise<readonly FileMount[]> {
-    const { api, files: store } = this.#subject.host
+    const { api, files: store } = this.#container.host
     const mountPoints = files.some(({ isArchive }) => isArchive)
       ? {
           directories: Object.keys((await api.findImage(image, signal))?.Config?.Volumes ?? {}),
-          files: await fileBindTargets(this.#subject.task.spec.ContainerSpec?.Mounts ?? []),
+          files: await fileBindTargets(this.#container.task.spec.ContainerSpec?.Mounts ?? []),
         }
       : undefined
     const mounts = await store.write(
-      this.#subject.task.id,
+      this.#container.task.id,
       files,
       api.engine.containerRoot ?? { uid: 0, gid: 0 },
       mountPoints,
     )
-    return this.#subject.proxy === undefined ? mounts : [...mounts, await this.#subject.proxy.mount()]
+    return this.#container.proxy === undefined ? mounts : [...mounts, await this.#container.proxy.mount()]
   }
 
   /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
   async #createVolumes(signal: AbortSignal): Promise<void> {
-    const { HostConfig } = buildContainerConfig(this.#subject.task, this.#subject.dependencies)
+    const { HostConfig } = buildContainerConfig(this.#container.task, this.#container.dependencies)
     for (const { Type, Source = '', VolumeOptions: options } of HostConfig?.Mounts ?? []) {
       if (Type !== 'volume' || Source === '' || options === undefined) continue
       const { Labels, DriverConfig: driver } = options
       if (Object.keys(Labels ?? {}).length === 0 && !driver) continue
-      await this.#subject.host.api.createVolume(
+      await this.#container.host.api.createVolume(
         {
           Name: Source,
           ...(driver && { Driver: driver.Name ?? '', DriverOpts: driver.Options ?? {} }),
@@ -192,7 +197,7 @@ export class ContainerCreation {
     if (error.code === 'NotFound' && /no such image/i.test(error.message)) {
       throw noSuchImage(image, undefined, error)
     }
-    throw this.#subject.host.files.explain(error)
+    throw this.#container.host.files.explain(error)
   }
 
   /**
@@ -201,9 +206,9 @@ export class ContainerCreation {
    */
   async #findCreated(signal: AbortSignal): Promise<string | undefined> {
     for (let attempt = 0; attempt < conflictAttempts; attempt++) {
-      const container = await this.#subject.inspectNamed(signal)
+      const container = await this.#container.inspectNamed(signal)
       if (container !== undefined) return container.Id
-      await sleep(this.#subject.host.env, conflictRetryMs, signal)
+      await sleep(this.#container.host.env, conflictRetryMs, signal)
     }
     return undefined
   }

@@ -17,28 +17,28 @@ import { hasEnded, isCreated, isUnhealthy } from './container-states.js'
 import { ranBeforeBoot, wasInterrupted } from './interruptions.js'
 import { wasOomKilled } from './oom-kills.js'
 import type { ContainerShutdown } from './container-shutdown.js'
-import { engineStep, type TaskContainer } from './task-container.js'
+import { engineStep, type ControlledContainer } from './controlled-container.js'
 
 /** How long to wait after a container's exit to see whether `docker restart` starts it again. */
 const restartGapMs = 100
 
 export class ContainerExit {
-  readonly #subject: TaskContainer
+  readonly #container: ControlledContainer
   readonly #stopper: ContainerShutdown
 
-  constructor(subject: TaskContainer, stopper: ContainerShutdown) {
-    this.#subject = subject
+  constructor(container: ControlledContainer, stopper: ContainerShutdown) {
+    this.#container = container
     this.#stopper = stopper
   }
 
   async wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
     signal.throwIfAborted()
-    const owner = this.#subject.networkOwner
+    const owner = this.#container.networkOwner
     if (owner === undefined) return this.#waitForExit(signal, onPause)
 
     // A sidecar that has lost its network must stop, even if no manager is reachable.
     const container =
-      this.#subject.outcome ?? (await engineStep(signal, () => this.#subject.mustInspect(signal)))
+      this.#container.outcome ?? (await engineStep(signal, () => this.#container.mustInspect(signal)))
     const over = new AbortController()
     const untilOver = anySignal([signal, over.signal]).signal
     const hasLostNetwork = await Promise.race([
@@ -51,9 +51,9 @@ export class ContainerExit {
   }
 
   async #waitForExit(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void> {
-    const id = this.#subject.outcome?.Id
-    let startedAt = this.#subject.outcome?.State.StartedAt
-    this.#subject.outcome = undefined
+    const id = this.#container.outcome?.Id
+    let startedAt = this.#container.outcome?.State.StartedAt
+    this.#container.outcome = undefined
     const isOver = (container: ContainerInspect) => {
       startedAt ??= container.State.StartedAt
       if (hasEnded(container) || isUnhealthy(container) || container.State.StartedAt !== startedAt)
@@ -62,7 +62,7 @@ export class ContainerExit {
       return false
     }
     for (;;) {
-      const container = await this.#subject.watch.until(signal, isOver, id)
+      const container = await this.#container.watch.until(signal, isOver, id)
       if (hasEnded(container)) {
         const isRestarted = await this.#runsAgain(container, signal)
         if (!isRestarted) return this.reportEnd(container, signal)
@@ -74,21 +74,21 @@ export class ContainerExit {
   }
 
   async waitWhileStopped(signal: AbortSignal): Promise<void> {
-    const { events } = this.#subject.host
+    const { events } = this.#container.host
     const isStopped = (container: ContainerInspect) => hasEnded(container) && !isCreated(container)
-    this.#subject.outcome = undefined
+    this.#container.outcome = undefined
     try {
       // Check for an engine restart only after the event stream has broken. After a restart of skepd, `ranAtBreaks` is
       // undefined, so the first pass always checks.
-      let checkedBreaks = this.#subject.watch.ranAtBreaks
+      let checkedBreaks = this.#container.watch.ranAtBreaks
       for (;;) {
-        const container = await this.#subject.watch.until(
+        const container = await this.#container.watch.until(
           signal,
           (current) => !isStopped(current) || events.breaks !== checkedBreaks,
         )
         if (!isStopped(container)) return
         checkedBreaks = events.breaks
-        if (await engineStep(signal, () => wasInterrupted(this.#subject.host, container, false, signal)))
+        if (await engineStep(signal, () => wasInterrupted(this.#container.host, container, false, signal)))
           return
       }
     } catch (error) {
@@ -102,10 +102,10 @@ export class ContainerExit {
    * a start in progress has finished.
    */
   async #runsAgain({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
-    if (this.#subject.host.events.endedByItself(Id)) return false
-    await sleep(this.#subject.host.env, restartGapMs, signal)
+    if (this.#container.host.events.endedByItself(Id)) return false
+    await sleep(this.#container.host.env, restartGapMs, signal)
     // If the engine does not respond, trust the exit that it has reported.
-    const container = await this.#subject.inspect(signal).catch(() => undefined)
+    const container = await this.#container.inspect(signal).catch(() => undefined)
     signal.throwIfAborted()
     return container?.State.Running === true
   }
@@ -119,37 +119,38 @@ export class ContainerExit {
     const unhealthy = isUnhealthy(container)
     if (unhealthy) {
       await this.#stopper.shutdown(signal)
-      ended = await this.#subject.watch.until(signal, hasEnded)
+      ended = await this.#container.watch.until(signal, hasEnded)
     }
     // Podman leaves the namespace connected, and a VPN client may have taken its firewall down as it exited.
-    if (this.#subject.dependencies.sidecars?.exist())
-      await this.#subject.host.networks.release(this.#subject.task, signal)
-    this.#subject.outcome = ended
+    if (this.#container.dependencies.sidecars?.exist())
+      await this.#container.host.networks.release(this.#container.task, signal)
+    this.#container.outcome = ended
     const { ExitCode, Error: text } = ended.State
     if (unhealthy) throw unhealthyError(ExitCode, describeLastCheck(container))
-    const failure = ranBeforeBoot(this.#subject.host.life, ended) ? 'lost' : undefined
-    const error = (await wasOomKilled(this.#subject.host.env, ended))
-      ? outOfMemoryError(ExitCode, this.#subject.task.spec.Resources?.Limits?.MemoryBytes)
+    const failure = ranBeforeBoot(this.#container.host.life, ended) ? 'lost' : undefined
+    const error = (await wasOomKilled(this.#container.host.env, ended))
+      ? outOfMemoryError(ExitCode, this.#container.task.spec.Resources?.Limits?.MemoryBytes)
       : exitError(ExitCode, text, failure)
     if (error !== undefined) throw error
     if (
       await engineStep(signal, () =>
-        wasInterrupted(this.#subject.host, ended, this.#subject.watch.sawEnd, signal),
+        wasInterrupted(this.#container.host, ended, this.#container.watch.sawEnd, signal),
       )
     )
       throw new TaskError(interruptedText, { exitCode: 0, failure })
     // In Docker's swarm, a container that exits with 0 after `docker stop` completes its task. For a Compose service
     // that counts as a failure, or its restart policy would leave the service stopped.
-    const mustEndByItself = this.#subject.task.origin?.fromCompose === true && mayComplete(this.#subject.task)
+    const mustEndByItself =
+      this.#container.task.origin?.fromCompose === true && mayComplete(this.#container.task)
     if (mustEndByItself && (await engineStep(signal, () => this.#wasStopped(ended, signal))))
       throw new TaskError('the container was stopped from outside the swarm', { exitCode: 0 })
   }
 
   /** Whether somebody has stopped the container through its engine, perhaps while skepd was down. */
   async #wasStopped({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
-    const { env, api, events } = this.#subject.host
+    const { env, api, events } = this.#container.host
     if (events.wasSignalled(Id)) return true
-    if (this.#subject.watch.sawEnd) return false
+    if (this.#container.watch.sawEnd) return false
     if (api.engine.kind === 'docker') {
       const actions = await api.pastActions(Id, env.nowMs(), signal)
       if (actions.has('kill') || actions.has('stop')) return true
@@ -157,8 +158,8 @@ export class ContainerExit {
     }
     // The engine does not know. Guess that a container with ports is a server and was stopped, so that a database never
     // counts as completed. The price is that a one-off script in such an image runs again.
-    const { spec, jobIteration } = this.#subject.task
-    return spec.RestartPolicy === undefined && jobIteration === undefined && !this.#subject.namesNoPort()
+    const { spec, jobIteration } = this.#container.task
+    return spec.RestartPolicy === undefined && jobIteration === undefined && !this.#container.namesNoPort()
   }
 }
 

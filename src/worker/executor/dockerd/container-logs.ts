@@ -4,19 +4,19 @@ import { DestroyedError } from '../task-errors.js'
 import { isCreated } from './container-states.js'
 import { isNotFound, isUnreadable } from './engine-errors.js'
 import { logQuery, readLog } from './log-reader.js'
-import type { TaskContainer } from './task-container.js'
+import type { ControlledContainer } from './controlled-container.js'
 
 export async function* readContainerLog(
-  subject: TaskContainer,
+  controlled: ControlledContainer,
   options: LogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
   try {
     const container = options.follow
-      ? await subject.watch.until(signal, (state) => !isCreated(state))
-      : await subject.inspect(signal)
+      ? await controlled.watch.until(signal, (state) => !isCreated(state))
+      : await controlled.inspect(signal)
     if (container === undefined || (!options.stdout && !options.stderr)) return
-    const { api } = subject.host
+    const { api } = controlled.host
     // Podman does not support the `details` option. It also truncates timestamps to seconds, so round `since` down to
     // avoid losing lines.
     const details = api.engine.kind !== 'podman'
@@ -35,12 +35,12 @@ export async function* readContainerLog(
 }
 
 export async function findJsonLogPath(
-  subject: TaskContainer,
+  controlled: ControlledContainer,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   // Podman accepts the name `json-file`, but writes another format.
-  if (subject.host.api.engine.kind === 'podman') return undefined
-  const container = await subject.inspect(signal)
+  if (controlled.host.api.engine.kind === 'podman') return undefined
+  const container = await controlled.inspect(signal)
   return (container?.HostConfig?.LogConfig?.Type === 'json-file' && container.LogPath) || undefined
 }
 

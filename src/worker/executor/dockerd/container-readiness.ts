@@ -8,14 +8,14 @@ import { hasHealthCheck } from './container-states.js'
 import { hasServerSocket, untilListening } from './listening.js'
 import { listAwaitedPorts, listDialledPorts, isTcp, parsePortNumber } from './port-check.js'
 import { untilSiteResponds } from './site-probe.js'
-import { engineStep, type TaskContainer } from './task-container.js'
+import { engineStep, type ControlledContainer } from './controlled-container.js'
 
 export class ContainerReadiness {
-  readonly #subject: TaskContainer
+  readonly #container: ControlledContainer
   #mainPort: number | undefined
 
-  constructor(subject: TaskContainer) {
-    this.#subject = subject
+  constructor(container: ControlledContainer) {
+    this.#container = container
   }
 
   async listening(
@@ -24,23 +24,23 @@ export class ContainerReadiness {
     isFirstStart = false,
   ): Promise<void> {
     const container =
-      this.#subject.outcome ?? (await engineStep(signal, () => this.#subject.mustInspect(signal)))
+      this.#container.outcome ?? (await engineStep(signal, () => this.#container.mustInspect(signal)))
     let isConfirmed = false
     try {
       isConfirmed = await this.#checkPorts(container, signal, onFault)
       if (isConfirmed && isFirstStart && !hasHealthCheck(container)) {
-        const site = { task: this.#subject.task, sandbox: this.#subject.getSandboxPath(container) }
-        isConfirmed = await untilSiteResponds(this.#subject.host.env, site, signal, onFault)
+        const site = { task: this.#container.task, sandbox: this.#container.getSandboxPath(container) }
+        isConfirmed = await untilSiteResponds(this.#container.host.env, site, signal, onFault)
       }
     } finally {
       // A task whose ports cannot be checked gets traffic anyway. But if the check failed because the container has
       // ended, this method must not resolve. The task would count as ready, and its predecessor would be stopped.
-      const now = isConfirmed ? container : await engineStep(signal, () => this.#subject.inspect(signal))
+      const now = isConfirmed ? container : await engineStep(signal, () => this.#container.inspect(signal))
       const isStillRunning = now?.State.Running === true && now.State.Pid === container.State.Pid
       // Block until the agent sees the task end, and aborts the signal.
       if (!isStillRunning) await abortable(signal, new Promise(() => undefined))
     }
-    await this.#subject.proxy?.reload(signal)
+    await this.#container.proxy?.reload(signal)
   }
 
   /** Waits until the container's ports are open. @returns false if its sockets cannot be seen. */
@@ -49,18 +49,18 @@ export class ContainerReadiness {
     signal: AbortSignal,
     onFault: (fault: PortFault | undefined) => void,
   ): Promise<boolean> {
-    const { env, networks } = this.#subject.host
-    const endpoints = networks.endpoints(this.#subject.task.id)
-    const sandbox = this.#subject.getSandboxPath(container)
+    const { env, networks } = this.#container.host
+    const endpoints = networks.endpoints(this.#container.task.id)
+    const sandbox = this.#container.getSandboxPath(container)
     const isHealthy = hasHealthCheck(container)
-    const dialled = listDialledPorts(this.#subject.task, endpoints)
-    const predecessor = this.#subject.task.rollout?.predecessor
+    const dialled = listDialledPorts(this.#container.task, endpoints)
+    const predecessor = this.#container.task.rollout?.predecessor
     const previousPort = !isHealthy && predecessor?.kind === 'listening' ? predecessor.port : undefined
     const ports = listAwaitedPorts(dialled, previousPort)
     const needsCheck = sandbox !== '' && !(isHealthy && ports.length === 0)
     const [open] = await Promise.all([
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
-      networks.afterStart?.(this.#subject.task),
+      networks.afterStart?.(this.#container.task),
     ])
     const main = dialled.filter(isTcp).find(({ port }) => open?.has(port))
     this.#mainPort = main === undefined ? undefined : parsePortNumber(main.port)
@@ -72,14 +72,14 @@ export class ContainerReadiness {
   }
 
   async listensNow(signal: AbortSignal): Promise<boolean> {
-    return hasServerSocket(this.#subject.getSandboxPath(await this.#subject.mustInspect(signal)))
+    return hasServerSocket(this.#container.getSandboxPath(await this.#container.mustInspect(signal)))
   }
 
   async portStatus(): Promise<readonly PortConfig[]> {
-    const container = this.#subject.outcome ?? (await this.#subject.inspect())
+    const container = this.#container.outcome ?? (await this.#container.inspect())
     const ports = [...listPortsOfBindings(container?.NetworkSettings.Ports ?? {})]
     // Add the ports that Skep publishes. The engine lists only the ports that it publishes itself.
-    for (const { hostPorts = [] } of this.#subject.host.networks.endpoints(this.#subject.task.id))
+    for (const { hostPorts = [] } of this.#container.host.networks.endpoints(this.#container.task.id))
       for (const { protocol, hostPort, containerPort } of hostPorts)
         ports.push({
           Protocol: protocol,

@@ -6,37 +6,37 @@ import { hasCode } from '../../../model/errors.js'
 import type { AnonymousVolume } from '../../../model/objects.js'
 import { isDesired, preStopTimeoutSeconds, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import { getEngineImage } from '../container-config.js'
-import { TaskError } from '../interface.js'
+import type { TaskError } from '../interface.js'
 import { hookError } from '../task-errors.js'
 import { isNotFound } from './engine-errors.js'
 import { HookRunner } from './hooks.js'
 import { removeImageProbe } from './image-files.js'
 import { removeSidecarContainers } from './network-owner.js'
 import { proxyConnections, stopAfterRequests } from './open-requests.js'
-import { engineStep, type TaskContainer } from './task-container.js'
+import { engineStep, type ControlledContainer } from './controlled-container.js'
 
 const removalRetryMs = 100
 
 export class ContainerShutdown {
-  readonly #subject: TaskContainer
+  readonly #container: ControlledContainer
   readonly #preStop: HookRunner | undefined
   preStopError: TaskError | undefined
 
-  constructor(subject: TaskContainer) {
-    this.#subject = subject
-    this.#preStop = HookRunner.create(subject.host, subject.task, 'pre_stop')
+  constructor(container: ControlledContainer) {
+    this.#container = container
+    this.#preStop = HookRunner.create(container.host, container.task, 'pre_stop')
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {
-    const { env, networks, dataPath } = this.#subject.host
-    const task = this.#subject.task
+    const { env, networks, dataPath } = this.#container.host
+    const task = this.#container.task
     const [endpoint] = networks.endpoints(task.id)
     // Wait for open HTTP requests only if the managers are stopping the task. Otherwise the proxies would keep sending
     // it new requests.
     const connections = endpoint && !isDesired(task) && proxyConnections(task, endpoint.sandbox)
     const stop = async () => {
       // A VPN client may take its firewall down as it stops, so nothing else must be left in its network.
-      await this.#subject.dependencies.sidecars?.stop(signal)
+      await this.#container.dependencies.sidecars?.stop(signal)
       return this.#ensureStopped(signal)
     }
     const isServed = () => dataPath?.servesSite(task.serviceId) === true
@@ -48,11 +48,11 @@ export class ContainerShutdown {
   /** Stops the container if it is running. @returns its ID, if it exists. */
   async #ensureStopped(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
-    this.#subject.outcome = undefined
-    this.#subject.unstartedId = undefined
-    await this.#subject.proxy?.close()
+    this.#container.outcome = undefined
+    this.#container.unstartedId = undefined
+    await this.#container.proxy?.close()
     return engineStep(signal, async () => {
-      const container = await this.#subject.inspect(signal)
+      const container = await this.#container.inspect(signal)
       if (container === undefined) return undefined
       const { Running, Status } = container.State
       if (Running) this.preStopError ??= await this.#runPreStop(container.Id, signal)
@@ -63,10 +63,10 @@ export class ContainerShutdown {
 
   /** Runs the `pre_stop` hooks within their time limit. @returns why they have not succeeded. */
   async #runPreStop(id: string, signal: AbortSignal): Promise<TaskError | undefined> {
-    const { env } = this.#subject.host
+    const { env } = this.#container.host
     const hooks = this.#preStop
     if (hooks === undefined) return undefined
-    const seconds = preStopTimeoutSeconds(this.#subject.task)
+    const seconds = preStopTimeoutSeconds(this.#container.task)
     const error = await withDeadline(env, 1000 * seconds, async (deadline) => {
       try {
         return await withAnySignal([signal, deadline], (either) => hooks.run(id, either))
@@ -76,25 +76,28 @@ export class ContainerShutdown {
       }
     })
     // A hook such as `redis-cli shutdown` ends the container, and so itself.
-    if (error === undefined || (await this.#subject.endsWithHook(signal))) return undefined
-    env.log.warn({ task: this.#subject.task.id }, 'a pre_stop hook has failed; stopping the container anyway')
+    if (error === undefined || (await this.#container.endsWithHook(signal))) return undefined
+    env.log.warn(
+      { task: this.#container.task.id },
+      'a pre_stop hook has failed; stopping the container anyway',
+    )
     return error
   }
 
   async #stop(id: string, signal: AbortSignal): Promise<void> {
-    this.#subject.host.cache.noteUse(getEngineImage(this.#subject.task))
+    this.#container.host.cache.noteUse(getEngineImage(this.#container.task))
     try {
-      await this.#subject.host.api.stopContainer(id, stopTimeoutSeconds(this.#subject.task), signal)
+      await this.#container.host.api.stopContainer(id, stopTimeoutSeconds(this.#container.task), signal)
     } catch (error) {
       if (!isNotFound(error)) throw error
     }
   }
 
   async removeFiles(): Promise<void> {
-    await this.#subject.proxy?.close()
-    await this.#subject.host.networks.afterEnd?.(this.#subject.task)
-    await this.#subject.host.files.remove(this.#subject.task.id)
-    await this.#subject.host.socketMounts?.removeTaskSockets((id) => id === this.#subject.task.id)
+    await this.#container.proxy?.close()
+    await this.#container.host.networks.afterEnd?.(this.#container.task)
+    await this.#container.host.files.remove(this.#container.task.id)
+    await this.#container.host.socketMounts?.removeTaskSockets((id) => id === this.#container.task.id)
   }
 
   async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
@@ -103,31 +106,31 @@ export class ContainerShutdown {
       // The anonymous volumes that the task took over from an earlier one are mounted by name, so they need their own
       // removal. Keep them if the container is already gone, because a later task may still need them.
       const inherited = id === undefined || keepsVolumes ? [] : await this.#listInheritedVolumes(signal)
-      await removeImageProbe(this.#subject.host.api, this.#subject.task)
+      await removeImageProbe(this.#container.host.api, this.#container.task)
       if (id !== undefined)
-        await removeSidecarContainers(this.#subject.host.api, this.#subject.task.id, signal)
+        await removeSidecarContainers(this.#container.host.api, this.#container.task.id, signal)
       while (id !== undefined) {
         try {
-          await this.#subject.host.api.removeContainer(id, signal, keepsVolumes)
+          await this.#container.host.api.removeContainer(id, signal, keepsVolumes)
           break
         } catch (error) {
           // If another call is already removing the container, poll until it is gone.
           const inProgress = hasCode(error, 'AlreadyExists')
           if (!isNotFound(error) && !inProgress) throw error
-          await sleep(this.#subject.host.env, removalRetryMs, signal)
-          id = (await this.#subject.inspect(signal))?.Id
+          await sleep(this.#container.host.env, removalRetryMs, signal)
+          id = (await this.#container.inspect(signal))?.Id
         }
       }
-      for (const { name } of inherited) await this.#subject.host.api.removeUnusedVolume(name, signal)
+      for (const { name } of inherited) await this.#container.host.api.removeUnusedVolume(name, signal)
       await this.removeFiles()
     })
-    await this.#subject.host.networks.release(this.#subject.task, signal)
+    await this.#container.host.networks.release(this.#container.task, signal)
   }
 
   async #listInheritedVolumes(signal: AbortSignal): Promise<readonly AnonymousVolume[]> {
-    const { inherited = [], offered = [] } = this.#subject.task.assignment ?? {}
+    const { inherited = [], offered = [] } = this.#container.task.assignment ?? {}
     if (offered.length === 0) return inherited
-    const mounts = (await this.#subject.inspect(signal))?.Mounts ?? []
+    const mounts = (await this.#container.inspect(signal))?.Mounts ?? []
     return [...inherited, ...offered.filter(({ name }) => mounts.some(({ Name }) => Name === name))]
   }
 }

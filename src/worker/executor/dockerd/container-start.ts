@@ -17,7 +17,7 @@ import { hasServerSocket } from './listening.js'
 import type { ContainerCreation } from './container-creation.js'
 import { describeLastCheck, type ContainerExit } from './container-exit.js'
 import type { ContainerShutdown } from './container-shutdown.js'
-import { engineStep, exposesPorts, type TaskContainer } from './task-container.js'
+import { engineStep, exposesPorts, type ControlledContainer } from './controlled-container.js'
 
 /** The other phases, which a start falls back on if its container has vanished or fails. */
 interface Phases {
@@ -27,7 +27,7 @@ interface Phases {
 }
 
 export class ContainerStart {
-  readonly #subject: TaskContainer
+  readonly #container: ControlledContainer
   readonly #phases: Phases
   readonly #postStart: HookRunner | undefined
   #proxyVersion: string | undefined
@@ -37,10 +37,10 @@ export class ContainerStart {
   /** True once `start` has reported an unhealthy container that may still finish its start. */
   #awaitsRecovery = false
 
-  constructor(subject: TaskContainer, phases: Phases) {
-    this.#subject = subject
+  constructor(container: ControlledContainer, phases: Phases) {
+    this.#container = container
     this.#phases = phases
-    this.#postStart = HookRunner.create(subject.host, subject.task, 'post_start')
+    this.#postStart = HookRunner.create(container.host, container.task, 'post_start')
   }
 
   async start(
@@ -49,14 +49,14 @@ export class ContainerStart {
     onProgress?: (message: string) => void,
   ): Promise<void> {
     signal.throwIfAborted()
-    this.#subject.outcome = undefined
-    let container = await engineStep(signal, () => this.#subject.inspect(signal))
+    this.#container.outcome = undefined
+    let container = await engineStep(signal, () => this.#container.inspect(signal))
     // Create the container again if it has vanished. `docker system prune` can remove it while it waits for the
     // predecessor to stop.
-    if (container === undefined && this.#subject.unstartedId !== undefined)
+    if (container === undefined && this.#container.unstartedId !== undefined)
       await this.#phases.creation.prepare(signal)
-    container ??= await engineStep(signal, () => this.#subject.mustInspect(signal))
-    this.#subject.unstartedId = undefined
+    container ??= await engineStep(signal, () => this.#container.mustInspect(signal))
+    this.#container.unstartedId = undefined
     if (isCreated(container)) await this.#startCreated(container, signal)
     // As in Compose, the services that depend on this one wait for its hooks.
     await this.#runPostStart(container.Id, signal, onProgress)
@@ -67,21 +67,21 @@ export class ContainerStart {
       await this.#phases.stopper.shutdown(signal)
       throw startError('the engine ran the container without its networks')
     }
-    if (isUnhealthy(started) && this.#subject.task.origin?.fromCompose) {
+    if (isUnhealthy(started) && this.#container.task.origin?.fromCompose) {
       // A Compose service keeps waiting for an unhealthy container to recover. An HTTP proxy may send it connections
       // meanwhile, so finish its network setup here. `listening`, which normally does that, is not called yet.
-      await this.#subject.host.networks.afterStart?.(this.#subject.task).catch((err: unknown) => {
-        this.#subject.host.env.log.warn(
-          { task: this.#subject.task.id, err },
+      await this.#container.host.networks.afterStart?.(this.#container.task).catch((err: unknown) => {
+        this.#container.host.env.log.warn(
+          { task: this.#container.task.id, err },
           'cannot connect a container to the proxies',
         )
       })
       this.#awaitsRecovery = true
       throw notHealthyYet(describeLastCheck(started))
     }
-    this.#subject.outcome = started
-    if (this.#subject.proxy !== undefined && started.State.Running)
-      this.#proxyVersion = await this.#subject.proxy.version(started.Id, signal)
+    this.#container.outcome = started
+    if (this.#container.proxy !== undefined && started.State.Running)
+      this.#proxyVersion = await this.#container.proxy.version(started.Id, signal)
     if (started.State.Running && !isUnhealthy(started)) return
     // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
@@ -98,10 +98,10 @@ export class ContainerStart {
     if (hooks === undefined) return
     const error = await engineStep(signal, () => hooks.run(id, signal, onProgress))
     if (error === undefined) return onProgress?.('starting')
-    if (await this.#subject.endsWithHook(signal)) return
+    if (await this.#container.endsWithHook(signal)) return
     // Compose lets the command of `run` finish, which may be a migration.
-    if (oneOffLabel in this.#subject.task.serviceAnnotations.labels)
-      await this.#subject.watch.until(signal, hasEnded, id)
+    if (oneOffLabel in this.#container.task.serviceAnnotations.labels)
+      await this.#container.watch.until(signal, hasEnded, id)
     await this.#phases.stopper.shutdown(signal)
     throw error
   }
@@ -118,22 +118,22 @@ export class ContainerStart {
     const checkEarly = async (container: ContainerInspect) => {
       hasPassed = await this.#passesEarly(container, over.signal, onProgress)
       if (!hasPassed) return
-      this.#passedEarlyMs = untilFirstCheckMs(container, this.#subject.host.env.nowMs())
-      this.#subject.host.events.notify(id)
+      this.#passedEarlyMs = untilFirstCheckMs(container, this.#container.host.env.nowMs())
+      this.#container.host.events.notify(id)
     }
     const isStarted = (container: ContainerInspect) => {
       if (!container.State.Running) return hasEnded(container)
       if (!isHealthStarting(container)) return !(this.#awaitsRecovery && isUnhealthy(container))
       early ??= checkEarly(container).catch((err: unknown) => {
         if (!over.signal.aborted)
-          this.#subject.host.env.log.debug(
+          this.#container.host.env.log.debug(
             { container: id, err },
             'cannot run a health check; waiting for the engine',
           )
       })
       return hasPassed
     }
-    return this.#subject.watch.until(signal, isStarted, id).finally(() => over.abort())
+    return this.#container.watch.until(signal, isStarted, id).finally(() => over.abort())
   }
 
   /**
@@ -144,22 +144,22 @@ export class ContainerStart {
     signal: AbortSignal,
     onProgress?: (message: string) => void,
   ): Promise<boolean> {
-    const { env, api, cache } = this.#subject.host
+    const { env, api, cache } = this.#container.host
     // Podman does not list an image's ports in its containers.
     const image = await cache.inspect(container.Config.Image, signal)
-    const isServer = receivesTraffic(this.#subject.task) || exposesPorts(image ?? container)
+    const isServer = receivesTraffic(this.#container.task) || exposesPorts(image ?? container)
     // The host's own sockets would be mistaken for those of the container.
     if (isServer && container.HostConfig?.NetworkMode === 'host') return false
     const check: EarlyCheck = {
       container,
-      startInterval: requireContainerSpec(this.#subject.task).Healthcheck?.StartInterval,
+      startInterval: requireContainerSpec(this.#container.task).Healthcheck?.StartInterval,
       // Trust the check only once other containers can connect. While a database runs its init scripts, it listens only
       // locally, and a check such as `pg_isready` would already pass.
-      mayBeReady: () => !isServer || hasServerSocket(this.#subject.getSandboxPath(container)),
+      mayBeReady: () => !isServer || hasServerSocket(this.#container.getSandboxPath(container)),
       exec: (Cmd, onOutput) =>
         execInContainer(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
       onFailure: (output) => {
-        if (this.#subject.task.origin?.fromCompose) onProgress?.(formatFailingCheck(output))
+        if (this.#container.task.origin?.fromCompose) onProgress?.(formatFailingCheck(output))
       },
     }
     return passesEarly(env, check, signal)
@@ -167,29 +167,29 @@ export class ContainerStart {
 
   /** Whether the container runs without its network. That can happen if dockerd crashes during its start. */
   #lacksSandbox({ State, NetworkSettings }: ContainerInspect): boolean {
-    const isDocker = this.#subject.host.api.engine.kind === 'docker'
-    return isDocker && State.Running && NetworkSettings.SandboxKey === '' && this.#subject.isIsolated()
+    const isDocker = this.#container.host.api.engine.kind === 'docker'
+    return isDocker && State.Running && NetworkSettings.SandboxKey === '' && this.#container.isIsolated()
   }
 
   async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {
     // Set up the networks and secret files again, because a reboot since `prepare` may have wiped them.
-    const { api, networks } = this.#subject.host
-    await engineStep(signal, () => networks.join(this.#subject.task, container, signal))
-    await ownTurn(this.#subject.host.env)
+    const { api, networks } = this.#container.host
+    await engineStep(signal, () => networks.join(this.#container.task, container, signal))
+    await ownTurn(this.#container.host.env)
     await engineStep(signal, () =>
       this.#phases.creation.writeFiles(
-        planFiles(this.#subject.task, this.#subject.dependencies),
+        planFiles(this.#container.task, this.#container.dependencies),
         container.Config.Image,
         signal,
       ),
     )
     const checkOwner = () =>
-      engineStep(signal, async () => this.#subject.networkOwner?.check(container, signal))
+      engineStep(signal, async () => this.#container.networkOwner?.check(container, signal))
     await checkOwner()
     try {
       await api.startContainer(container.Id, signal)
-      this.#subject.watch.noteStart()
-      this.#startedAtMs = this.#subject.host.env.nowMs()
+      this.#container.watch.noteStart()
+      this.#startedAtMs = this.#container.host.env.nowMs()
     } catch (error) {
       if (signal.aborted) throw error
       // A sidecar cannot start if its owner has just ended.
@@ -200,9 +200,9 @@ export class ContainerStart {
   }
 
   async containerStatus(): Promise<ContainerStatus | undefined> {
-    if (this.#subject.unstartedId !== undefined)
-      return { containerId: this.#subject.unstartedId, pid: 0, exitCode: 0 }
-    const container = this.#subject.outcome ?? (await this.#subject.inspect())
+    if (this.#container.unstartedId !== undefined)
+      return { containerId: this.#container.unstartedId, pid: 0, exitCode: 0 }
+    const container = this.#container.outcome ?? (await this.#container.inspect())
     return container && this.#toStatus(container)
   }
 

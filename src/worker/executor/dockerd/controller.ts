@@ -5,7 +5,7 @@ import { findJsonLogPath, readContainerLog } from './container-logs.js'
 import { ContainerReadiness } from './container-readiness.js'
 import { ContainerShutdown } from './container-shutdown.js'
 import { ContainerStart } from './container-start.js'
-import { TaskContainer, type ControllerHost } from './task-container.js'
+import { ControlledContainer, type ControllerHost } from './controlled-container.js'
 
 type Method<Name extends keyof Controller> = NonNullable<Controller[Name]>
 
@@ -14,7 +14,7 @@ type Method<Name extends keyof Controller> = NonNullable<Controller[Name]>
  * documents the methods.
  */
 export class DockerController implements Controller {
-  readonly #container: TaskContainer
+  readonly #container: ControlledContainer
   readonly #creation: ContainerCreation
   readonly #start: ContainerStart
   readonly #readiness: ContainerReadiness
@@ -22,7 +22,7 @@ export class DockerController implements Controller {
   readonly #stopper: ContainerShutdown
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
-    const container = new TaskContainer(host, task, dependencies)
+    const container = new ControlledContainer(host, task, dependencies)
     this.#container = container
     this.#creation = new ContainerCreation(container)
     this.#readiness = new ContainerReadiness(container)

@@ -113,7 +113,7 @@ for (const [what, cpuPerSecond, frozen] of [
 ] as const) {
   test(`a proxy that does not answer ${what}`, async (t) => {
     const { env, manager, link, proxies } = node()
-    t.mock.method(manager, 'measure', () =>
+    t.mock.method(manager.hooks.usage, 'measure', () =>
       Promise.resolve({ cpuSeconds: (cpuPerSecond * env.monotonicMs()) / 1000, memoryBytes: 0 }),
     )
     const isFrozenAfter = (ms: number) => runFor(env, ms).then(() => manager.status.proxy?.frozen)
@@ -148,7 +148,7 @@ test('a proxy that does not answer and cannot be measured is frozen only if it i
   proxies.setTables(tablesOf(task(1)), () => undefined)
   await runFor(env, 5000)
   assert.equal(manager.status.proxy?.frozen, undefined)
-  t.mock.getter(manager, 'isPaused', () => true)
+  t.mock.getter(manager.hooks.pause, 'isPaused', () => true)
   await runFor(env, 1000)
   assert.equal(manager.status.proxy?.frozen, true)
 })

@@ -52,7 +52,9 @@ async function start(context: TestContext) {
   const node = calleeServing(
     'h',
     new EngineProxy(env, engine, (id) =>
-      id === task ? { task: { id: 't1' }, clientAttached: () => undefined } : undefined,
+      id === task
+        ? { task: { id: 't1' }, hooks: { attachment: { noteClient: () => undefined } } }
+        : undefined,
     ).handlers,
   )
   /** Returns the status 403 if the node refuses the request. */

@@ -84,7 +84,7 @@ test('a one-off task with input starts when its client attaches, and never witho
     )
     await runFor(env, 5000)
     assert.equal(states().at(-1), 'starting')
-    if (attaches) manager.clientAttached()
+    if (attaches) manager.hooks.attachment.noteClient()
     await runFor(env, 60_000)
     assert.deepEqual(states().slice(-2), ['starting', attaches ? 'running' : 'failed'])
     await manager.close()

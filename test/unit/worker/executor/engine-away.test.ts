@@ -14,7 +14,7 @@ import type { ContainerSpec } from '../../../../src/model/spec/index.js'
 import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { ContainerEvents } from '../../../../src/worker/executor/dockerd/container-events.js'
-import { DockerController } from '../../../../src/worker/executor/dockerd/controller.js'
+import { ControlledContainer } from '../../../../src/worker/executor/dockerd/controlled-container.js'
 import { systemHostLife } from '../../../../src/worker/executor/dockerd/interruptions.js'
 import { interruptedText } from '../../../../src/worker/executor/task-errors.js'
 import { aTask, dependencies } from '../../../contract/executor-suite.js'
@@ -210,7 +210,7 @@ describe('an engine outage', () => {
           t.mock.method(events, 'recent', () => kept)
         }
         t.mock.method(ContainerEvents.prototype, 'wasSignalled', () => false)
-        t.mock.method(DockerController.prototype, 'namesNoPort', () => !exposes)
+        t.mock.method(ControlledContainer.prototype, 'namesNoPort', () => !exposes)
         const task = aTask({ Image: 'busybox' })
         const ended = endsUnseen(forget, {
           ...task,

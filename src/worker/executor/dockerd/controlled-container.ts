@@ -43,7 +43,7 @@ export interface ControllerHost {
 const hookExitLagMs = 500
 
 /** The container of one task: how to find it, and what the last step has learned about it. */
-export class TaskContainer {
+export class ControlledContainer {
   readonly host: ControllerHost
   readonly dependencies: Dependencies
   readonly watch: ContainerWatch
