@@ -28,6 +28,11 @@ test(`a slot without a broken program serves in ${seeds} random histories, from 
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) await runReleases(seed)
 })
 
+test(`that also holds with rollbacks to broken releases, from seed ${firstSeed}`, async () => {
+  for (let seed = firstSeed; seed < firstSeed + seeds / 2; seed++)
+    await runReleases(seed, [], undefined, true)
+})
+
 test('the seeds that once found a bug pass', async () => {
   for (const seed of [30_658, 31_280, 31_378, 41_269, 240_060_274, 777_210_155]) await runReleases(seed)
 })

@@ -100,11 +100,13 @@ function randomService(pick: Choose, nodes: number) {
  * Then the slots must satisfy `SlotOracle` without a command. Last, a working release must repair all of them.
  * @param planted loops that add a fault.
  * @param kinds the kinds of broken releases.
+ * @param isRash whether the user also rolls back to broken releases. Without that, a seed keeps its recorded history.
  */
 export async function runReleases(
   seed: number,
   planted: readonly LoopFactory[] = [],
   kinds = Object.keys(badImages),
+  isRash = false,
 ): Promise<void> {
   const oracle = new SlotOracle()
   const search = createDataSearchLoop(async (_, names) => names.map(() => ({ isLocal: true, exists: false })))
@@ -185,6 +187,18 @@ export async function runReleases(
     drain: () => h.setAvailability(pick(nodes), pick(['drain', 'active'])),
     outage: () => h.setNodeState(pick(nodes), pick(['down', 'ready'] as const)),
     election: () => h.changeLeader(h.env.randomInt(3)),
+    ...(isRash && {
+      'rollback to whatever came before': async () => {
+        if (h.service(id).previousSpec) await h.rollbackService(id)
+      },
+      'broken release, and two rollbacks': async () => {
+        await releaseNext(pick(broken))
+        for (const _ of ['back', 'forth']) {
+          await pause()
+          if (h.service(id).previousSpec) await h.rollbackService(id)
+        }
+      },
+    }),
   }
   const played: string[] = []
   const story = () => `seed ${seed}: ${JSON.stringify(spec)}\n${played.join(', ')}\n${h.describe()}`
