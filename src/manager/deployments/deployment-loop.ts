@@ -17,7 +17,7 @@ import { planStopAgain, stopAgain } from './stop-again.js'
 import { halt } from './halt.js'
 import { listRegressions, reviewDeployment, undoRegressions, type Review } from './release-checks.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
-import { listWatchedServices, markStable, runsStably } from './stable.js'
+import { listWatchedServices, planProofs } from './stable.js'
 
 /**
  * How often the loop judges a deployment while nothing changes. A failed one may stay for days, so it is polled slowly.
@@ -83,12 +83,13 @@ export function createDeploymentLoop(
       if (planStopAgain(view, stack).length > 0) return write((tx) => stopAgain(tx, stack))
 
       const watched = listWatchedServices(view, deployment)
-      const stable = watched.filter((service) => runsStably(view, service, clock.nowMs()))
-      if (stable.length > 0) return write((tx) => markStable(tx, deployment, stable))
-      if (watched.length > 0) queue.addAfter(id, getCheckIntervalMs(deployment))
-
       const verdict = judge(view, deployment, clock.nowMs())
-      if (!('cause' in verdict)) queue.addAfter(id, getCheckIntervalMs(deployment))
+      // Most deployments end as soon as their services are healthy, and need no proofs.
+      const mayEndNow = verdict.state === 'done' && attempt.state === 'running' && attempt.cause === undefined
+      const services = mayEndNow ? undefined : planProofs(view, deployment, clock.nowMs())
+      if (services !== undefined)
+        return write((tx) => void tx.update('deployments', id, { attempt: { ...attempt, services } }))
+      if (!('cause' in verdict) || watched.length > 0) queue.addAfter(id, getCheckIntervalMs(deployment))
 
       const reviewIn = (state: View, latest: ReleaseVerdict) =>
         reviewDeployment(state, deployment, latest, checks, clock.nowMs())
@@ -177,7 +178,7 @@ function planChecks(
 }
 
 function end(tx: Tx, deployment: Attempted, state: 'failed' | 'superseded', cause: DeploymentCause): void {
-  const isHalted = state === 'failed' && halt(tx, deployment, cause.serviceName)
+  const isHalted = state === 'failed' && halt(tx, deployment, cause)
   storeVerdict(tx, deployment, { state, cause, ...(isHalted && { isHalted }) })
   stopAgain(tx, deployment.stack)
 }

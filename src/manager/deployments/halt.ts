@@ -13,15 +13,23 @@ import {
   type Attempted,
   findLastGoodDeployment,
   answersFor,
+  hasChanged,
 } from '../policy/deployments.js'
+import type { DeploymentCause } from '../../model/stacks/deployment.js'
+
+/** The faults that a deployment looks for only once all its tasks are healthy. */
+const foundWhenHealthy = new Set<DeploymentCause['kind']>(['site', 'memory', 'half-initialized'])
 
 /**
  * After one service of a deployment has failed, pauses the updates of the deployment's other services, so that their
  * remaining replicas keep the version that works.
- * @param culprit the name of the service that has failed.
  * @returns false if the failure is no reason to halt, so that the other services keep updating.
  */
-export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
+export function halt(
+  tx: Tx,
+  deployment: Attempted,
+  { kind, serviceName: culprit }: DeploymentCause,
+): boolean {
   const { attempt, dependencies, number } = deployment
   // The stack has never worked, so there is no earlier version to protect.
   if (findLastGoodDeployment(tx, deployment) === undefined) return false
@@ -29,7 +37,10 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
   if (isOptional) return false
   // The culprit was broken already, or has broken by itself. It must not block every later deployment of its stack.
-  if (!answersFor(deployment, culprit)) return false
+  const isToBlame = foundWhenHealthy.has(kind)
+    ? hasChanged(deployment, culprit)
+    : answersFor(deployment, culprit)
+  if (!isToBlame) return false
 
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of listDeployedServices(tx, deployment)) {

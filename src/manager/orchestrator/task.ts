@@ -42,10 +42,10 @@ export function newTask(
   const { spec, specVersion, registryAuth } = release
   const template = spec.TaskTemplate ?? {}
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
-  const isWatched = service.compose !== undefined || isUpdating(service) || returnsTo !== undefined
+  const isOnWatch = service.compose !== undefined || isUpdating(service) || returnsTo !== undefined
   const origin = fieldGroup({
     fromCompose: service.compose && true,
-    monitorMs: isWatched ? updateRules(service).monitorMs : undefined,
+    monitorMs: isOnWatch ? updateRules(service).monitorMs : undefined,
     logLimitBytes: logLimitBytes(cluster?.spec.Labels),
   })
   const rollout = fieldGroup({ role, returnsTo, isRollback, predecessor })

@@ -119,17 +119,17 @@ export function hasChanged({ attempt }: Deployment, serviceName: string): boolea
   return attempt?.services.some(({ name, isChanged }) => name === serviceName && isChanged) === true
 }
 
-/** Whether the spec that an open deployment has given the named service has run stably since. */
-export function hasBeenStable({ attempt }: Attempted, serviceName: string): boolean {
-  return attempt.services.some(({ name, wasStable }) => name === serviceName && wasStable)
+/** Whether the spec that an open deployment has given the named service has been healthy since. */
+export function hasBeenHealthy({ attempt }: Attempted, serviceName: string): boolean {
+  return attempt.services.some(({ name, proof }) => name === serviceName && proof !== undefined)
 }
 
 /**
  * Whether a failure of the named service is the deployment's fault. A deployment can stay open for weeks, for example
- * while one service fits no node. It must not blame a later crash on a spec that has run stably.
+ * while one service fits no node. It must not blame a later crash on a spec that has been healthy.
  */
 export function answersFor(deployment: Attempted, serviceName: string): boolean {
-  return hasChanged(deployment, serviceName) && !hasBeenStable(deployment, serviceName)
+  return hasChanged(deployment, serviceName) && !hasBeenHealthy(deployment, serviceName)
 }
 
 /** Returns the services of a deployment that still exist. */

@@ -98,8 +98,8 @@ export interface Attempt {
     readonly name: string
     /** True if this deployment gives the service a new spec. */
     readonly isChanged: boolean
-    /** Set once that spec has run stably while the deployment was still open. See `answersFor`. */
-    readonly wasStable?: true
+    /** How well that spec has worked while the deployment was still open. See `deployments/stable.ts`. */
+    readonly proof?: 'healthy' | 'stable'
     /** Since when the service has been healthy, if a check has objected to it or asked for a probe. Cluster time. */
     readonly checkedSinceMs?: number
   }[]

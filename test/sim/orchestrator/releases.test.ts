@@ -34,7 +34,8 @@ test(`that also holds with rollbacks to broken releases, from seed ${firstSeed}`
 })
 
 test('the seeds that once found a bug pass', async () => {
-  for (const seed of [30_658, 31_280, 31_378, 41_269, 240_060_274, 777_210_155]) await runReleases(seed)
+  for (const seed of [30_658, 31_280, 31_378, 41_269, 9_100_000, 240_060_274, 777_210_155])
+    await runReleases(seed)
 })
 
 test('a slot that is removed and added again does not return to an older release than its data has seen', () =>

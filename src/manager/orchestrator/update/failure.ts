@@ -11,6 +11,7 @@ import { isRollback, isRollingBack, isUpdating } from '../../../model/services/u
 import { findChangedFiles } from '../../data/changed-files.js'
 import { mustComplete } from '../../policy/completion.js'
 import { findOpenDeployment, findLastGoodDeployment } from '../../policy/deployments.js'
+import { findCandidate } from '../../policy/current-task.js'
 import { keepRevision } from '../../releases/revisions.js'
 import { hasNamedRelease, findDeployedSpec } from '../../releases/deployed.js'
 import { getReleaseState } from '../../releases/states.js'
@@ -24,7 +25,7 @@ import { listHeldReleases } from './good-release.js'
 import { findTaskCause } from '../status/cause.js'
 import { isLeftBehind } from '../status/stage.js'
 import { listSlots } from '../status/service-state.js'
-import { findNewestTask } from '../../../model/tasks/task-predicates.js'
+import { findNewestTask, isDead } from '../../../model/tasks/task-predicates.js'
 
 /** Whether a failed slot counts against the newest release. Outside of an update, that only serves to roll it back. */
 export function countsFailures(view: View, service: Service): boolean {
@@ -58,12 +59,17 @@ export function countFailedSlot(tx: Tx, service: Service, task: Task): void {
 }
 
 /**
- * Pauses an update that has just completed, if a slot has returned to its earlier release because the engine could not
- * start its new task. Docker would keep restarting that task. Here, each further try would stop a task that serves.
+ * Pauses an update that has just completed, if a slot runs its earlier release because the engine could not start its
+ * new task. Docker would keep restarting that task. Here, a further try may stop a task that serves.
  */
 export function pauseIfLeftBehind(tx: Tx, service: Service): Service {
-  const slot = listSlots(tx, service).find((tasks) => isLeftBehind(service, tasks))
-  const task = findNewestTask(slot?.filter(({ specVersion }) => specVersion === service.specVersion) ?? [])
+  if (isRollback(service)) return service
+  const isNew = ({ specVersion }: Task) => specVersion === service.specVersion
+  // With start-first, the old task has never stopped, and the slot still has a candidate.
+  const cannotStart = (tasks: readonly Task[]) =>
+    findCandidate(tasks) !== undefined && tasks.some((task) => isNew(task) && task.status.failure === 'start')
+  const slot = listSlots(tx, service).find((tasks) => isLeftBehind(service, tasks) || cannotStart(tasks))
+  const task = findNewestTask(slot?.filter((one) => isNew(one) && isDead(one)) ?? [])
   if (task === undefined) return service
   const texts = {
     reason: `because task ${task.id} could not start, and its replica runs the previous spec`,

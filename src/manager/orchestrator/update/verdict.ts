@@ -20,7 +20,7 @@ import {
 } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
-import { findOpenDeployment, hasBeenStable } from '../../policy/deployments.js'
+import { findOpenDeployment, hasBeenHealthy } from '../../policy/deployments.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { isTaskDirty } from '../dirty.js'
@@ -95,10 +95,9 @@ export function chooseRule(view: View, service: Service): Rule {
   if (!isUpdating(service)) return skepRule
   const deployment = findOpenDeployment(view, getStackName(service))
   if (service.compose === undefined || deployment === undefined) return dockerRule
-  if (hasBeenStable(deployment, service.spec.Name)) return dockerRule
-  const isDeployed = isRollback(service)
-    ? isAutoRollback(service)
-    : hasNamedRelease(view, deployment, service)
+  if (isRollback(service)) return isAutoRollback(service) ? skepRule : dockerRule
+  const isDeployed =
+    hasNamedRelease(view, deployment, service) && !hasBeenHealthy(deployment, service.spec.Name)
   return isDeployed ? skepRule : dockerRule
 }
 

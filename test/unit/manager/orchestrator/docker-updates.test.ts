@@ -92,6 +92,15 @@ test('a rollback is watched until Docker would have checked its task', async (t)
   assert.equal(update()?.state, 'rollback_paused')
 })
 
+test('a start-first update that continues past tasks that cannot start ends paused', async (t) => {
+  const UpdateConfig = { Parallelism: 1, FailureAction: 'continue', Order: 'start-first' }
+  const { h, id, images, update } = await openWeb(t, { UpdateConfig }, 2)
+  h.behaviours.set('app:2', { refuses: 'start' })
+  await h.updateService(id, withImage('app:2'))
+  await h.run(minuteMs)
+  assert.deepEqual([update()?.state, images()], ['paused', ['app:1', 'app:1']])
+})
+
 for (const config of [{ FailureAction: 'continue' }, { MaxFailureRatio: 1 }])
   test(`an update with ${Object.keys(config).join()} does not complete while a replica has returned to the old release`, async (t) => {
     const { h, id, images, update } = await openWeb(t, { UpdateConfig: { Parallelism: 1, ...config } }, 3)
