@@ -43,7 +43,7 @@ export interface Preparation extends ImageUser {
    */
   readonly isDeployer: boolean
   /** The images of the manager's engine. For a deployer, the images of the deployer's own engine. */
-  readonly images: Pick<ManagerImages, 'find' | 'pull' | 'store' | 'upload'>
+  readonly images: Pick<ManagerImages, 'find' | 'findShippedPaths' | 'pull' | 'store' | 'upload'>
   readonly files: UserFiles
   /** Absent if the project builds nothing. */
   readonly builder?: ImageBuilder | undefined

@@ -13,6 +13,7 @@ import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
 import {
   planVolumesAfterRemoval,
+  renewShippedVolumes,
   findAnonymousData,
   keepVolumes,
   readImageVolumes,
@@ -112,9 +113,12 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
   const kept = await Promise.all(conversions)
 
   // A service that was removed and is now added again may still have volumes from before.
-  const readded = kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec)))
+  const renewed = await Promise.all(
+    kept.map(({ spec }) => renewShippedVolumes(context.images, spec, findPrevious(spec))),
+  )
+  const readded = [...kept.map(({ spec }) => planVolumesAfterRemoval(spec, findPrevious(spec))), ...renewed]
   return {
-    services: kept.map(({ spec }) => spec),
+    services: renewed.map(({ spec }) => spec),
     notes: kept.flatMap(({ notes }) => notes),
     warnings: [...kept, ...readded].flatMap(({ warnings }) => warnings),
     leaveData: [...draft.leaveData, ...readded.flatMap(({ leaveData }) => leaveData)],

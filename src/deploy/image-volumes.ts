@@ -4,8 +4,15 @@
 import { memoize } from '../env/memoize.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { getMountTarget } from '../model/volumes/local-volumes.js'
-import { isDeclaredScratch, scratchLabel } from '../model/volumes/mount-kinds.js'
-import { keepsVolumes, listKeptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
+import { holdsDatabase } from '../model/volumes/database-directories.js'
+import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
+import {
+  keepsVolumes,
+  listKeptTargets,
+  renewName,
+  withKeptNames,
+  withKeptVolumes,
+} from '../compose/files/kept-volumes.js'
 import { getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../model/errors.js'
@@ -111,7 +118,11 @@ export async function keepVolumes(
   const keptBefore = listKeptTargets(before ?? {})
   const imageVolumes = volumes.get(spec.Name) ?? { paths: [] }
   const imagePaths = 'paths' in imageVolumes ? imageVolumes.paths : keptBefore
-  const kept = withKeptVolumes(spec, isAwaited ? [] : imagePaths)
+  const kept = withKeptNames(withKeptVolumes(spec, isAwaited ? [] : imagePaths), (Target, first) =>
+    keptBefore.includes(Target)
+      ? (findMountAt(before ?? {}, getMountTarget({ Target }))?.Source ?? first)
+      : first,
+  )
   const isData = (target: string) => !isDeclaredScratch(kept, target)
   const targets = listKeptTargets(kept).filter(isData)
   const atRisk = anonymous.filter(
@@ -181,16 +192,59 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageV
   return warnings
 }
 
+/** What a deployment does about the volumes that a service had before its removal. */
+interface RemovalPlan {
+  readonly leaveData: readonly string[]
+  readonly warnings: readonly string[]
+}
+
 /**
- * Decides what happens to the anonymous volumes of a removed service that is deployed again with a locally built image.
- * Compose would start it with empty ones. Skep mounts the old ones, because they may hold a database, unless the image
- * has dropped its `VOLUME`.
+ * Gives a new or removed service new volumes where its image ships files, as Compose does after `down`. The old volumes
+ * would hide those files, such as the code of a new release. A database and a path in `skep.data` keep their volumes.
  * @param spec the new spec, as `keepVolumes` has returned it.
  */
-export function planVolumesAfterRemoval(
+export async function renewShippedVolumes(
+  images: Pick<DeployContext['images'], 'findShippedPaths'>,
   spec: ServiceSpec,
   before: DeployedService | undefined,
-): { readonly leaveData: readonly string[]; readonly warnings: readonly string[] } {
+): Promise<RemovalPlan & { readonly spec: ServiceSpec }> {
+  const { Name = '', Labels, TaskTemplate } = spec
+  const hadData = (path: string) => before?.data.some(({ target }) => target === path) === true
+  const paths = listKeptTargets(spec)
+    .map((Target) => getMountTarget({ Target }))
+    // The swarm has no record of scratch, so any new service may find such volumes.
+    .filter((path) => hadData(path) || isDeclaredScratch(spec, path))
+    .filter((path) => !readValidLabel(Labels, 'skep.data')?.includes(path))
+    .filter((path) => !holdsDatabase(TaskTemplate?.ContainerSpec, path))
+    .filter((path) => findMountAt(spec, path)?.VolumeOptions?.NoCopy !== true)
+  if (before?.isRemoved === false || paths.length === 0) return { spec, leaveData: [], warnings: [] }
+
+  let shipped: readonly string[]
+  try {
+    shipped = await images.findShippedPaths(getImageReference(spec), paths, Name)
+  } catch (error) {
+    const explain = (path: string) =>
+      `${Name}: ${path} gets its files from before the removal, because the image's files could not be read: ${errorText(error)}`
+    return { spec, leaveData: [], warnings: paths.filter(hadData).map(explain) }
+  }
+  const left = shipped.filter(hadData)
+  return {
+    spec: withKeptNames(spec, (Target, name) =>
+      shipped.includes(getMountTarget({ Target })) ? renewName(name, getImage(spec)) : name,
+    ),
+    leaveData: left.map((path) => mountName(spec, path)),
+    warnings: left.map(
+      (path) =>
+        `${Name}: ${path} starts with the files of the image. Its old files stay on their node: see 'skep volume ls'`,
+    ),
+  }
+}
+
+/**
+ * Gives up the anonymous volumes of a removed service whose locally built image has dropped their `VOLUME`.
+ * @param spec the new spec, as `keepVolumes` has returned it.
+ */
+export function planVolumesAfterRemoval(spec: ServiceSpec, before: DeployedService | undefined): RemovalPlan {
   if (!before?.isRemoved || !usesLocalImage(spec.Labels)) return { leaveData: [], warnings: [] }
   const old = before.data.filter(
     ({ target }) => listKeptTargets(before.spec).includes(target) && !isDeclaredScratch(spec, target),
@@ -201,19 +255,13 @@ export function planVolumesAfterRemoval(
     (mount) => findMountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
   )
   const dropped = old.filter(({ target }) => !hasNewMount && findMountAt(spec, target) === undefined)
-  const reused = old.filter(({ target }) => listKeptTargets(spec).includes(target))
-  const warnings: string[] = []
-  for (const { target } of dropped)
-    warnings.push(
-      `${spec.Name}: ${target} is no longer a volume. Its old files stay on their node: see 'skep volume ls'`,
-    )
-  for (const data of reused) {
-    const label = scratchLabel(spec, [data]) ?? 'skep.scratch'
-    warnings.push(
-      `${spec.Name}: ${data.target} gets its files from before the removal, and not those of the image. If they are not data, add ${label} to deploy.labels`,
-    )
+  return {
+    leaveData: dropped.map(({ target }) => mountName(spec, target)),
+    warnings: dropped.map(
+      ({ target }) =>
+        `${spec.Name}: ${target} is no longer a volume. Its old files stay on their node: see 'skep volume ls'`,
+    ),
   }
-  return { leaveData: dropped.map(({ target }) => mountName(spec, target)), warnings }
 }
 
 /**

@@ -49,6 +49,24 @@ export class ManagerImages {
     return found
   }
 
+  /** Returns those of the paths at which an image ships files. @param service makes the probe's name unique. */
+  async findShippedPaths(
+    image: string,
+    paths: readonly string[],
+    service: string,
+  ): Promise<readonly string[]> {
+    // Few deployments need this, and it loads a parser for archives.
+    const { findShippedPaths } = await import('../worker/engine/image-probe.js')
+    const probe = { name: `skep-probe-${service}`, image, paths }
+    const shipped = new Set<string>()
+    // The daemon does not say which engine it has, and each kind of probe finds nothing on the other.
+    for (const isPodman of [false, true]) {
+      const found = await findShippedPaths(this.#api, { ...probe, isPodman }, new AbortController().signal)
+      for (const path of found) shipped.add(path)
+    }
+    return [...shipped]
+  }
+
   /** Awaits work that changes the engine's images, such as a build, and then clears the cache of `find`. */
   changing<T>(work: Promise<T>): Promise<T> {
     return work.finally(() => this.#found.clear())

@@ -161,6 +161,7 @@ function deployerImages(pull: (image: string) => Promise<EngineResponse>): Prepa
       pull(image)
         .then((response) => void pulled.set(image, readResponse(imageShape, image, getBody(response))))
         .catch(errorText),
+    findShippedPaths: () => Promise.reject(badRequest("a deployer may not use the manager's engine")),
     store: ({ name }) => refuse(name),
     upload: refuse,
   }

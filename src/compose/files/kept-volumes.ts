@@ -1,5 +1,6 @@
 // A "kept" volume is an anonymous volume that Skep has given a name, so that it outlives its task. A "scratch" mount is
 // one whose files are disposable, according to the label `skep.scratch`.
+import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch, withDeclared } from '../../model/volumes/mount-kinds.js'
@@ -75,9 +76,33 @@ export function keepsVolumes(spec: ServiceSpec): boolean {
 export function listKeptTargets(spec: ServiceSpec): readonly string[] {
   const targets: string[] = []
   for (const { Source, Target = '' } of getMounts(spec)) {
-    if (Source === buildVolumeName(spec.Name ?? '', Target)) targets.push(Target)
+    if (Source?.replace(renewal, '') === buildVolumeName(spec.Name ?? '', Target)) targets.push(Target)
   }
   return targets
+}
+
+/** The part of a name that `renewName` adds. */
+const renewal = /-v[0-9a-f]{6}(?=\.\{\{)/
+
+/** Returns another name for a kept volume, so that its replicas get new ones. @param cause decides the name. */
+export function renewName(name: string, cause: string): string {
+  const hash = createHash('sha256').update(`${name} ${cause}`).digest('hex').slice(0, 6)
+  return name.replace(renewal, '').replace('.{{', `-v${hash}.{{`)
+}
+
+/** Changes the names of a service's kept volumes. @param rename gets a volume's path in the container, and its name. */
+export function withKeptNames(
+  spec: ServiceSpec,
+  rename: (target: string, name: string) => string,
+): ServiceSpec {
+  const targets = listKeptTargets(spec)
+  if (targets.length === 0) return spec
+  const Mounts = getMounts(spec).map((mount) => {
+    const { Source = '', Target = '' } = mount
+    return targets.includes(Target) ? { ...mount, Source: rename(Target, Source) } : mount
+  })
+  const task = spec.TaskTemplate
+  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
 }
 
 function isAnonymous({ Type, Source = '' }: Mount): boolean {

@@ -203,12 +203,6 @@ export class EngineApi extends DockerClient {
     return (await this.open('GET', `/containers/${id}/logs?${query.toString()}`, { signal })).body
   }
 
-  /** Returns a path of a container as a tar archive. */
-  async archive(id: string, path: string, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
-    return (await this.open('GET', `/containers/${id}/archive?path=${encodeURIComponent(path)}`, { signal }))
-      .body
-  }
-
   /** Resolves when the stream of events is open, so that no later event is missed. `signal` ends the stream. */
   async events(filters: ListFilters, signal: AbortSignal): Promise<AsyncIterable<ReceivedEvent>> {
     return readEvents((await this.open('GET', `/events?${filtersQuery(filters)}`, { signal })).body)

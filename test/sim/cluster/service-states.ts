@@ -107,13 +107,12 @@ const actors: Readonly<Record<string, Actor>> = {
   "a start or restart, with its image's VOLUME": {
     spec: { ...serviceWith({}, [anonymous]), UpdateConfig: { Order: 'start-first', Parallelism: 1 } },
     play: restartOnVolume,
-    // Docker deletes a replica's anonymous volumes with the replica, and gives each release new ones.
     expected: {
       running: 'keeps its files',
       stopped: 'keeps its files',
-      'scaled to 0': 'starts empty, as the preview says',
+      'scaled to 0': 'keeps its files',
       'out of restarts': 'keeps its files',
-      'rolled back': 'starts empty, as the preview says',
+      'rolled back': 'keeps its files',
       removed: 'starts empty',
     },
   },

@@ -4,6 +4,7 @@ import { posix } from 'node:path'
 import { test } from 'node:test'
 import {
   planVolumesAfterRemoval,
+  renewShippedVolumes,
   keepVolumes,
   type FormerVolumes,
   type ImageVolumes,
@@ -274,10 +275,6 @@ test("after a removal, the user's own image may drop a VOLUME, unless another ta
     nodeId: undefined,
   }
   assert.deepEqual(planVolumesAfterRemoval(built, before).leaveData, ['web:/app'])
-  assert.match(
-    planVolumesAfterRemoval(before.spec, before).warnings.join(),
-    /before the removal.* skep\.scratch=\/app /,
-  )
   for (const [spec, isRemoved] of [
     [built, false],
     [before.spec, true],
@@ -285,6 +282,34 @@ test("after a removal, the user's own image may drop a VOLUME, unless another ta
     [withKeptVolumes(built, ['/new']), true],
   ] as const)
     assert.deepEqual(planVolumesAfterRemoval(spec, { ...before, isRemoved }).leaveData, [])
+})
+
+test("after a removal, a VOLUME starts with the image's files if it ships any, and keeps its new name", async () => {
+  const paths = ['/app', '/data', '/declared', '/var/lib/mysql']
+  const written = { Name: 'web', Labels: { 'skep.data': '/declared' } }
+  const spec = { ...withKeptVolumes(written, paths), Name: 'web' }
+  const data = paths.map((target) => ({ type: 'volume', source: 'old', target, nodes: [], slots: [1] }))
+  const before = { spec, isRemoved: true, data, nodeId: undefined }
+  const images = {
+    findShippedPaths: async (_image: string, asked: readonly string[]) =>
+      asked.filter((path) => path !== '/data'),
+  }
+  const listRenamed = (a: ServiceSpec, b: ServiceSpec) =>
+    paths.filter((_, at) => getMounts(a)[at]?.Source !== getMounts(b)[at]?.Source)
+
+  const first = await renewShippedVolumes(images, spec, before)
+  assert.deepEqual([listRenamed(spec, first.spec), first.leaveData], [['/app'], ['web:/app']])
+  const former = { spec: first.spec, anonymous: [], leaveData: [], isUnchanged: async () => false }
+  const updated = await keepVolumes(written, new Map([['web', { paths }]]), former)
+  assert.deepEqual(listRenamed(first.spec, updated.spec), [])
+  const second = await renewShippedVolumes(images, updated.spec, before)
+  assert.deepEqual([listRenamed(first.spec, second.spec), listKeptTargets(second.spec)], [['/app'], paths])
+  assert.equal((await renewShippedVolumes(images, spec, { ...before, isRemoved: false })).spec, spec)
+
+  const failing = { findShippedPaths: () => Promise.reject(new Error('no engine')) }
+  const unknown = await renewShippedVolumes(failing, spec, before)
+  assert.equal(unknown.spec, spec)
+  assert.match(unknown.warnings.join(), /\/app gets its files from before the removal.*no engine/)
 })
 
 test('the plan warns of data in a temporary directory of the node', async () => {
