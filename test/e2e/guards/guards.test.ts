@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { needs } from '../../lib/needs.js'
+import { dataGuards } from './data.js'
 import { deploymentGuards } from './deployments.js'
 import { fileGuards } from './files.js'
 import { clients, Scene, type Guard } from './guard.js'
@@ -11,6 +12,7 @@ import { limitGuards } from './limits.js'
 import { removalGuards } from './removal.js'
 
 const guards: readonly Guard[] = [
+  dataGuards,
   deploymentGuards,
   fileGuards,
   labelGuards,

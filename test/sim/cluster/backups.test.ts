@@ -537,6 +537,21 @@ history('the status notices data whose backups have lapsed', async (shop) => {
   assert.match(shop.problems(), /^no-backup: shop_db has the label skep.backup, but .* no backup target$/)
 })
 
+history('a database that backups leave out is reported', async (shop) => {
+  await shop.start([], { 'skep.backup': '@yearly' })
+  const { control, view } = shop.cluster.leader?.manager ?? assert.fail('no leader')
+  const Mounts = [
+    { Type: 'volume', Source: 'config', Target: '/etc/mysql' },
+    { Type: 'volume', Target: '/var/lib/mysql' },
+  ]
+  const Labels = view.services.list()[0]?.spec.Labels ?? assert.fail()
+  await control.createService({
+    spec: { Name: 'sql', Labels, TaskTemplate: { ContainerSpec: { Image: 'mysql', Mounts } } },
+  })
+  await shop.settle()
+  assert.match(shop.problems(), /no-backup: sql .* leave out its database in \/var\/lib\/mysql/)
+})
+
 for (const hasBackup of [true, false])
   history(
     `a swarm that is lost just ${hasBackup ? 'after' : 'before'} a first backup learns that from the bucket`,

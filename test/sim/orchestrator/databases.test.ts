@@ -52,6 +52,19 @@ for (const [what, [options, waits]] of Object.entries(binds))
     if (waits) assert.match(world.reason(db), /path \/srv\/db is on \w+, which is down/)
   })
 
+test('a database that an older build has started gets its record without a restart', async () => {
+  const { world, db, dataNode } = await database(postgres(bind))
+  const [{ id } = assert.fail()] = world.running(db)
+  await world.write((tx) => {
+    for (const copy of tx.localVolumes.list()) tx.remove('localVolumes', copy.id)
+    tx.update('tasks', id, { data: { expected: undefined, isRecorded: undefined } })
+  })
+  await world.settled(world.changeLeader())
+  assert.equal(world.running(db)[0]?.id, id)
+  await world.settled(world.setNodeState(dataNode, 'down'))
+  assert.match(world.reason(db), /which is down/)
+})
+
 for (const [what, mount] of Object.entries({ 'a bind mount of a share': bind, 'an NFS volume': nfs }))
   test(`a database on ${what} has one server, which leaves a drained or dead node`, async () => {
     const world = await World.create()

@@ -38,6 +38,8 @@ import {
   type BackupPlan,
 } from './plans.js'
 import { getReplicaVersion, isUnrecorded } from '../../../manager/data/mounts.js'
+import { findAnonymousDatabase } from '../../../manager/data/anonymous-databases.js'
+import { mountByNameCommand } from '../../../manager/data/waits.js'
 import {
   blameDownNode,
   problemId,
@@ -167,8 +169,21 @@ function findIneffectiveLabels(view: View, plans: readonly BackupPlan[]): readon
   return labelled.flatMap((service): Problem | readonly [] => {
     const { Name } = service.spec
     const path = unsavedPath(view, service, planned.get(Name) ?? [])
-    if (planned.has(Name) && path === undefined) return []
     const tasks = view.tasks.by('service', service.id)
+    const running = tasks.find(isRunning)
+    const database = hasTarget && running !== undefined ? findAnonymousDatabase(view, running) : undefined
+    if (database !== undefined) {
+      const { copy, target } = database
+      const command = mountByNameCommand(Name, { name: copy.source, target })
+      return {
+        id: problemId('no-backup', service.id, copy.source),
+        kind: 'no-backup',
+        text: `${Name} has the label ${backupLabel}, but backups leave out its database in ${target}, which is in an anonymous volume`,
+        remedies: [{ text: 'Mount that volume by its name.', command }],
+        services: [Name],
+      }
+    }
+    if (planned.has(Name) && path === undefined) return []
     if (hasTarget && !tasks.some((task) => isRunning(task) && !isUnrecorded(view, task))) return []
     const [reason, remedy] = hasTarget
       ? [
