@@ -76,6 +76,8 @@ export const limits = {
   modelDepth: { input: 'Nesting in a Compose model that is sent to the API', max: 64, unit: 'levels' },
   modelBodyValues: { input: 'Such a model', max: 50_000, unit: 'JSON values' },
   modelValues: { input: 'The specs that such a model yields', max: 25_000, unit: 'JSON values' },
+  translationSeconds: { input: 'The CPU time to translate such a model', max: 20, unit: 'seconds' },
+  translationBytes: { input: 'The memory for that', max: 192 * mebibytes, unit: 'bytes' },
   entryBytes: {
     input: 'One write, such as a service or a whole deployment. It has room for about 6,000 published ports',
     max: 1.5 * mebibytes,
@@ -116,6 +118,11 @@ export const limits = {
     input: 'A node. A task with a large spec counts as several. Further tasks wait',
     max: 10_000,
     unit: 'tasks',
+  },
+  windowAttempts: {
+    input: "The restarts that count in a restart policy's window. A higher maximum means no maximum",
+    max: 1000,
+    unit: 'attempts',
   },
   slotHistory: {
     input: "A replica's history, whatever the swarm's settings say. Older tasks are deleted",

@@ -24,11 +24,16 @@ import { listWatchedServices, planProofs } from './stable.js'
  */
 const checkEveryMs = { running: 500, ended: 5000 }
 
+/** Judging reads all tasks of a stack. For each thousand of them, the loop rests this long between two verdicts. */
+const restMsPerThousandTasks = 200
+
 /** A deployment that is neither done nor repaired. */
 interface OpenAttempt {
   readonly id: string
   /** Cluster time. */
   readonly startedAtMs: number
+  /** The result of `computeRestMs` at the last verdict. Zero for all but huge stacks. */
+  restMs?: number
 }
 
 /** Runs `change` in a transaction, with the verdict computed again. Does nothing if the attempt has changed. */
@@ -70,6 +75,8 @@ export function createDeploymentLoop(
       const deployment = findOpenDeployment(view, view.deployments.get(id)?.stack)
       if (deployment === undefined) return
       const { stack, attempt } = deployment
+      const tracked = open.get(stack)
+      if (tracked !== undefined) tracked.restMs = computeRestMs(view, stack)
       const write: Write = (change) =>
         store.update((tx) => {
           const isSameAttempt = isDeepStrictEqual(findOpenDeployment(tx, stack)?.attempt, attempt)
@@ -89,7 +96,8 @@ export function createDeploymentLoop(
       const services = mayEndNow ? undefined : planProofs(view, deployment, clock.nowMs())
       if (services !== undefined)
         return write((tx) => void tx.update('deployments', id, { attempt: { ...attempt, services } }))
-      if (!('cause' in verdict) || watched.length > 0) queue.addAfter(id, getCheckIntervalMs(deployment))
+      if (!('cause' in verdict) || watched.length > 0)
+        queue.addAfter(id, getCheckIntervalMs(view, deployment))
 
       const reviewIn = (state: View, latest: ReleaseVerdict) =>
         reviewDeployment(state, deployment, latest, checks, clock.nowMs())
@@ -126,7 +134,9 @@ export function createDeploymentLoop(
           return
         }
         const affected = open.get(getChangedStack(change) ?? '')
-        if (affected !== undefined) queue.add(affected.id)
+        if (affected === undefined) return
+        if (change.table === 'tasks' && affected.restMs) queue.addAfter(affected.id, affected.restMs)
+        else queue.add(affected.id)
       },
       tick: () => queue.runEach(advance),
     }
@@ -139,8 +149,15 @@ function getChangedStack({ table, before, after }: Change): string | undefined {
   return table === 'services' ? getStackName(before ?? after ?? { spec: {} }) : undefined
 }
 
-function getCheckIntervalMs({ attempt }: Attempted): number {
-  return attempt.state === 'running' ? checkEveryMs.running : checkEveryMs.ended
+function computeRestMs(view: View, stack: string): number {
+  const services = view.services.by('stack', stack)
+  const tasks = services.reduce((sum, { id }) => sum + view.tasks.countBy('service', id), 0)
+  return Math.floor(tasks / 1000) * restMsPerThousandTasks
+}
+
+function getCheckIntervalMs(view: View, { attempt, stack }: Attempted): number {
+  const usualMs = attempt.state === 'running' ? checkEveryMs.running : checkEveryMs.ended
+  return Math.max(usualMs, computeRestMs(view, stack))
 }
 
 function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {

@@ -1,6 +1,8 @@
 // Paces the creation of slots. The backlog is the tasks that wait for a node. They do no work, but each takes memory on
 // every manager, so the orchestrators stop adding to it before it fills the heap.
 import type { Env } from '../../env/env.js'
+import type { Service } from '../../model/objects.js'
+import { listSpecMounts } from '../../model/volumes/local-volumes.js'
 import type { View } from '../../store/schema.js'
 import { sparedReplicas } from '../policy/service-size.js'
 
@@ -10,12 +12,20 @@ const slotsPerPlan = 10_000
 /** A waiting task takes about a tenth of this. The rest is for its slot's history, and for all other work. */
 const heapBytesPerTask = 16 * 1024
 
+/** The scheduler tries each waiting task with local mounts again after every change, so a service gets fewer of those. */
+const unsettledWithMounts = 500
+
+/** Returns how many more tasks the backlog has room for. */
+export function countBacklogRoom({ heapLimitBytes = Infinity }: Env, view: View): number {
+  return Math.floor(heapLimitBytes / heapBytesPerTask) - view.tasks.countBy('phase', 'unassigned')
+}
+
 /**
- * Returns how many slots a service may get now.
- * @param unsettled how many of its tasks may still wait for a node. With a full backlog, a service keeps growing only
- * as fast as its tasks start.
+ * Returns how many slots a service may get now. With a full backlog, it keeps growing only as fast as its tasks start.
+ * @param unsettled how many of its tasks may still wait for a node.
  */
-export function countAllowedSlots({ heapLimitBytes = Infinity }: Env, view: View, unsettled: number): number {
-  const room = Math.floor(heapLimitBytes / heapBytesPerTask) - view.tasks.countBy('phase', 'unassigned')
-  return Math.min(slotsPerPlan, Math.max(0, room, sparedReplicas - unsettled))
+export function countAllowedSlots(env: Env, view: View, { spec }: Service, unsettled: number): number {
+  const allowed = Math.max(countBacklogRoom(env, view), sparedReplicas - unsettled)
+  const most = listSpecMounts(spec).length > 0 ? unsettledWithMounts - unsettled : slotsPerPlan
+  return Math.max(0, Math.min(allowed, most))
 }

@@ -21,7 +21,7 @@ import { isUpdating } from '../../model/services/update-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
-import { countAllowedSlots } from './backlog.js'
+import { countAllowedSlots, countBacklogRoom } from './backlog.js'
 import { isTaskDirty } from './dirty.js'
 import { canJoinOverlays, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
 import { getSlotKey, getSlotId } from './slot.js'
@@ -127,12 +127,13 @@ export class DirtySet {
 
   /** Marks the unfilled services that a change of one service's task has made room for. */
   #markUnfilled(serviceId: string): void {
-    const hasRoom = (unsettled: number) => countAllowedSlots(this.#env, this.#view, unsettled) > 0
-    if (hasRoom(Infinity)) {
-      for (const id of this.unfilled) this.services.add(id)
-      this.unfilled.clear()
-    } else if (hasRoom(this.#view.tasks.countBy('notServing', serviceId)) && this.unfilled.delete(serviceId))
-      this.services.add(serviceId)
+    const view = this.#view
+    for (const id of countBacklogRoom(this.#env, view) > 0 ? this.unfilled : [serviceId]) {
+      const service = view.services.get(id)
+      const unsettled = view.tasks.countBy('notServing', id)
+      const mayGrow = service !== undefined && countAllowedSlots(this.#env, view, service, unsettled) > 0
+      if (mayGrow && this.unfilled.delete(id)) this.services.add(id)
+    }
   }
 
   #noteCreated(task: Task, serviceId: string): void {

@@ -2,6 +2,7 @@
 // a new task in the same slot (replica), and the restart counters pass from task to task in `Task.restart`. The
 // counters also show whether a slot is in a crash loop.
 import { mayComplete } from '../../model/stacks/compose-service.js'
+import { limits } from '../../model/limits.js'
 import { cronLabel } from '../../model/services/cron.js'
 import { createdClusterMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
 import {
@@ -169,7 +170,7 @@ export function planNextRestart(
   const { windowMs, maxAttempts } = getRestartRules(service.spec.TaskTemplate?.RestartPolicy)
   if (windowMs > 0 && maxAttempts > 0) {
     const recentTimesMs = before?.timesMs?.filter((atMs) => atMs > nowMs - windowMs) ?? []
-    restart.timesMs = [...recentTimesMs, nowMs]
+    restart.timesMs = [...recentTimesMs, nowMs].slice(-limits.windowAttempts.max)
   }
   // A replacement with a different spec starts without a delay, so that a rollback repairs the service immediately.
   if (!isSameSpec) return { restart, delayMs: 0 }

@@ -170,7 +170,7 @@ class ServiceLoop implements Loop {
   #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
     const slots = this.#groupBySlot(tasks)
     this.#slots = undefined
-    const allowedSlots = countAllowedSlots(this.#env, tx, tx.tasks.countBy('notServing', service.id))
+    const allowedSlots = countAllowedSlots(this.#env, tx, service, tx.tasks.countBy('notServing', service.id))
     const plan = planReplicated(service, slots, replicatedView(tx, service, tasks), allowedSlots)
     if (plan.isPartial) this.#marks.unfilled.add(service.id)
     const slotIds = plan.slots.map(({ slot }) => ({ slot }))

@@ -28,6 +28,11 @@ export class DataTasks {
     return this.#waiting.size
   }
 
+  /** Whether `next` has a task to return. */
+  isMidPass(improvements: number): boolean {
+    return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
+  }
+
   /** Returns the assigned tasks that mount a volume (key `volume db_data`) or belong to a replica (key `db.1`). */
   placed(key: string): readonly Task[] {
     return [...(this.#placed.get(key)?.values() ?? [])]

@@ -6,7 +6,7 @@ import type { Task } from '../../model/objects.js'
 import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { findFailingFilter } from './filters/index.js'
+import { competesForRoom, findFailingFilter } from './filters/index.js'
 import { findDataLocations, listMissingVolumes } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { getTaskLoad } from './node-info.js'
@@ -136,10 +136,12 @@ function createFitTest(store: TimedView, task: Task, others: readonly Task[]): (
   for (const other of volumeUsers.filter(stays)) facts.volumes.setTask(other)
   for (const other of others) facts.volumes.assumeReleased(other)
 
+  // A node at its limit has thousands of tasks, and has room for a replacement in place of any of them.
+  const readsNeighbours = others.length === 0 || hasLocalMounts(task) || competesForRoom(requirements)
   return (nodeId) => {
     const node = view.nodes.get(nodeId)
     if (node !== undefined) nodes.setNode(node)
-    for (const other of view.tasks.by('node', nodeId).filter(stays)) nodes.setTask(other)
+    if (readsNeighbours) for (const other of view.tasks.by('node', nodeId).filter(stays)) nodes.setTask(other)
     const state = nodes.get(nodeId)
     return state !== undefined && findFailingFilter(state, requirements) === undefined
   }

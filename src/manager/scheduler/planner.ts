@@ -91,7 +91,7 @@ interface Preassigned {
 }
 
 /** Maximum number of decisions per step. Each step is one transaction. */
-const decisionsPerStep = 200
+export const decisionsPerStep = 200
 /** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
 /**
@@ -282,7 +282,7 @@ export class Planner {
   }
 
   /**
-   * Returns up to `decisionsPerStep` decisions. Empty if there is nothing to decide now.
+   * Returns up to `decisionsPerStep` decisions. Empty if there is nothing to decide now, unless `isMidPass`.
    * @param nowMs monotonic time.
    */
   step(nowMs: number): readonly Decision[] {
@@ -295,6 +295,11 @@ export class Planner {
       this.#explainStep(nowMs) ??
       []
     )
+  }
+
+  /** Whether the last step has left tasks with data mounts untried. */
+  get isMidPass(): boolean {
+    return this.#dataTasks.isMidPass(this.nodes.improvements)
   }
 
   /** Updates to the errors of pending tasks are rate-limited. Returns when the next is due (monotonic time), if any. */
@@ -385,7 +390,7 @@ export class Planner {
     if (state === undefined) return undefined
     // The store does not show the placements that are not committed yet, so check again.
     const generics = this.nodes.without(old.id, () =>
-      findFailingFilter(state, { ...requirements, mounts: [] }) === undefined
+      findFailingFilter(state, { ...requirements, mounts: [], isProvisional: true }) === undefined
         ? claimGenerics(state.freeGenerics, requirements.generics)
         : undefined,
     )
@@ -401,7 +406,8 @@ export class Planner {
 
   #dataStep(nowMs: number): readonly Decision[] | undefined {
     const decisions: Decision[] = []
-    while (decisions.length < decisionsPerStep) {
+    // Count the tries, because a task that keeps waiting costs time and yields no decision.
+    for (let tries = 0; tries < decisionsPerStep; tries++) {
       const task = this.#dataTasks.next(this.nodes.improvements)
       if (task === undefined) break
       const decision = this.#tryTasks([task], () => this.#decideByData(task, nowMs))

@@ -69,6 +69,8 @@ export interface Requirements {
   readonly hostPorts: readonly string[]
   /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
+  /** Whether the task takes the place of one that still runs on the node. */
+  readonly isProvisional?: true
   readonly serviceId: string | undefined
   /** Whether the service has a task for each node. */
   readonly isGlobal: boolean

@@ -24,7 +24,7 @@ import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { hasNewImage } from '../data/changed-files.js'
 import { listExpectedData } from '../data/choose.js'
-import { Planner, isExplained, type Assignment, type Decision } from './planner.js'
+import { decisionsPerStep, Planner, isExplained, type Assignment, type Decision } from './planner.js'
 
 /**
  * Assigns each pending task to a node, or records why no node fits. See DESIGN.md.
@@ -94,11 +94,12 @@ class Scheduler implements Loop {
     let hasMore = true
     const decide = () => {
       const decisions = this.#planner.step(this.#env.monotonicMs())
-      hasMore = decisions.length > 0
-      if (hasMore)
+      const { isMidPass } = this.#planner
+      hasMore = decisions.length > 0 || isMidPass
+      if (decisions.length > 0)
         for (const batch of this.#failed.errors.isolate(decisions, ({ taskId }) => taskId))
           this.#write(work, batch)
-      return decisions.length
+      return isMidPass ? decisionsPerStep : decisions.length
     }
     await work.inBatches(() => hasMore, decide)
     await work.end()

@@ -9,6 +9,7 @@ import { ownTurn } from '../../env/turns.js'
 import { formatPressure } from '../../model/nodes/disk.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
+import { limits } from '../../model/limits.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
@@ -118,12 +119,13 @@ export class Translator {
   }
 }
 
-const limits = { cpuSeconds: 20, heapMegabytes: 192 }
+const cpuSeconds = limits.translationSeconds.max
+const heapMegabytes = limits.translationBytes.max / 2 ** 20
 /**
  * Limits the process's CPU time, disables core dumps, which would hold secrets, and makes it the OOM killer's first
  * choice.
  */
-const confine = `ulimit -t ${limits.cpuSeconds}; ulimit -c 0; echo 1000 > /proc/self/oom_score_adj; exec "$@"`
+const confine = `ulimit -t ${cpuSeconds}; ulimit -c 0; echo 1000 > /proc/self/oom_score_adj; exec "$@"`
 
 /**
  * Translates a model in a process of its own, so that no model can block skepd or use up its memory.
@@ -135,7 +137,7 @@ function runTranslator(
   respond: (question: TranslatorQuestion) => Promise<EngineResponse>,
   signal: AbortSignal,
 ): Promise<Translation> {
-  const node = [process.execPath, `--max-old-space-size=${limits.heapMegabytes}`, script]
+  const node = [process.execPath, `--max-old-space-size=${heapMegabytes}`, script]
   const child = spawn('/bin/sh', ['-c', confine, 'sh', ...node], {
     env: {},
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
@@ -171,7 +173,7 @@ function explainExit(killedBy: NodeJS.Signals | null, output: string): SwarmErro
     return new SwarmError('Internal', `the translation of the model ended early: ${killedBy ?? output}`)
   // Any other signal comes from one of the limits.
   return badRequest(
-    `the model needs more time or memory than a manager has for it (at most ${limits.cpuSeconds} s and ${limits.heapMegabytes} MB): split the project into several stacks`,
+    `the model needs more time or memory than a manager has for it (at most ${cpuSeconds} s and ${heapMegabytes} MB): split the project into several stacks`,
   )
 }
 

@@ -7,7 +7,7 @@ import {
   onlyNewestRelease,
 } from '../../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
-import { hasFailed, isActiveTask, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
+import { hasFailed, isAssigned, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import { isMigrating } from '../../policy/completion.js'
@@ -97,6 +97,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
     const tasks = tx.tasks.by('service', id)
     const getNode: NodeOf = (nodeId) => tx.nodes.get(nodeId)
     const nodes = globalJobs.has(id) ? tx.nodes.list() : []
+    const waiting = tasks.filter((task) => isDesired(task) && !isAssigned(task))
     const view = {
       service,
       tasks,
@@ -105,7 +106,7 @@ export const createJobLoop: LoopFactory = ({ env, store, newQueue, readEach }) =
       nowMs: tx.clusterMs,
       historyLimit: getHistoryLimit(service, historyLimit(tx)),
       isMigrating: (task: Task) => isMigrating(tx, service, task),
-      allowedSlots: countAllowedSlots(env, tx, tasks.filter(isActiveTask).length),
+      allowedSlots: countAllowedSlots(env, tx, service, waiting.length),
     }
     const plan = planJob(view)
     if (plan.isPartial) unfilled.add(id)

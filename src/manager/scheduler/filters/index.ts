@@ -63,6 +63,11 @@ export function hasCapacity(state: NodeInfo, requirements: Requirements): boolea
   return loadFilters.every((filter) => passes(filter, state, requirements))
 }
 
+/** Whether a filter besides the limit of tasks reads what else runs on a node. */
+export function competesForRoom(requirements: Requirements): boolean {
+  return loadFilters.some((filter) => filter !== taskLimit && filter.appliesTo(requirements))
+}
+
 /** Returns the first filter that rejects the node, or undefined if the task fits. */
 export function findFailingFilter(state: NodeInfo, requirements: Requirements): Filter | undefined {
   return filters.find((filter) => !passes(filter, state, requirements))

@@ -70,11 +70,15 @@ export const maxReplicas: Filter = {
   ],
 }
 
+/** A full node takes this many successors of its own tasks, so that an update can replace several at a time. */
+const successorRoom = 1000
+
 export const taskLimit: Filter = {
   name: 'task limit',
   dependsOn: 'load',
   appliesTo: () => true,
-  passes: ({ weight }) => weight < limits.nodeTasks.max,
+  passes: ({ weight }, { isProvisional }) =>
+    weight < limits.nodeTasks.max + (isProvisional ? successorRoom : 0),
   key: () => null,
   summary: (nodes) =>
     `limit of ${formatLimit(limits.nodeTasks)} reached on ${nodes}, where large specs count as several`,

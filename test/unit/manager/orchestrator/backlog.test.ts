@@ -74,6 +74,18 @@ test('a job that a full backlog has held back gets all its tasks', async () => {
   await h.stop()
 })
 
+test('a service with a volume gets few tasks that wait, and the others once those run', async () => {
+  const h = new Harness()
+  const spec = replicated('web', 600)
+  const ContainerSpec = { Image: 'app:1', Mounts: [{ Type: 'volume', Source: 'cache', Target: '/cache' }] }
+  const id = await h.createService({ ...spec, TaskTemplate: { ContainerSpec } })
+  await h.run(1000)
+  assert.equal(h.tasks(id).length, 500)
+  await h.addNodes(1)
+  await h.until('all tasks', () => h.tasks(id).length === 600)
+  await h.stop()
+})
+
 test('no setting keeps more history than the limit', () => {
   for (const asked of [-1, 1e9]) assert.equal(getHistoryLimit(aService(), asked), limits.slotHistory.max)
 })

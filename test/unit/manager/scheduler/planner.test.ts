@@ -6,7 +6,7 @@ import { inventFeature } from '../../../lib/fakes/invented-feature.js'
 import type { Node, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
-import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
+import { decisionsPerStep, Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aCluster, aNetwork, aNode, aService, aTask, timed } from '../../../lib/fakes/builders.js'
 
@@ -504,4 +504,13 @@ test('a node takes tasks up to its limit, and fewer if their spec is large', () 
   assert.deepEqual(place(manyTasks(max + 1)), { n00000: max })
   const Env = Array.from({ length: 5000 }, (_, at) => `V${at}=1`)
   assert.deepEqual(place(manyTasks(200, { spec: { ContainerSpec: { Image: 'a', Env } } })), { n00000: 97 })
+})
+
+test('a step tries only some of the tasks that wait for their data, even if it decides nothing', () => {
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }]
+  const tasks = manyTasks(decisionsPerStep + 1, { spec: { ContainerSpec: { Image: 'a', Mounts } } })
+  const made = planner([], tasks)
+  assert.deepEqual([made.step(0), made.isMidPass], [[], true])
+  for (let step = 0; step < 3; step++) made.step(0)
+  assert.equal(made.isMidPass, false)
 })
