@@ -141,11 +141,7 @@ test('a Compose model as the body of a deployment', async (t) => {
   })
 
   await t.test('a model that uses up the memory ends only its own process', async () => {
-    const { status, message } = await refusal(
-      deployer,
-      shop,
-      one({ ports: Array(999).fill('1-65000:1-65000') }),
-    )
+    const { status, message } = await refusal(deployer, shop, one({ command: 'a '.repeat(2_000_000) }))
     assert.deepEqual([status, /more time or memory/.test(message)], [400, true], message)
   })
 
