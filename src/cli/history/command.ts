@@ -57,11 +57,12 @@ function stackHistoryText({ deployments }: StackHistory): string {
   for (const deployment of deployments) {
     const { number, current, status, setAt, author, message, changes } = deployment
     let title = current ? `${number} (now)` : String(number)
+    // The row lists the services anyway.
+    const rollback = describeRollback({ ...deployment, changes: [] })
+    if (rollback !== undefined) title += ` ${rollback.toLowerCase()}`
     if (status !== 'converged' && status !== 'untracked') title += ` ${status}`
 
     const details = message === undefined ? [] : [['message:', message]]
-    const rollback = describeRollback(deployment)
-    if (rollback !== undefined) details.unshift(['kind:', rollback])
     // The object's kind is left out, because the history has only services.
     for (const [sign = '', , name = '', what = ''] of changeRows(changes))
       details.push([`${sign} ${name}`, what])
