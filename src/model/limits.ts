@@ -116,7 +116,7 @@ export const limits = {
   logDriverBytes: { input: "The swarm's default log driver, as JSON", max: 4 * kibibytes, unit: 'bytes' },
   nodeTasks: {
     input: 'A node. A task with a large spec counts as several. Further tasks wait',
-    max: 10_000,
+    max: 5000,
     unit: 'tasks',
   },
   windowAttempts: {

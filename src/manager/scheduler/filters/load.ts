@@ -71,7 +71,7 @@ export const maxReplicas: Filter = {
 }
 
 /** A full node takes this many successors of its own tasks, so that an update can replace several at a time. */
-const successorRoom = 1000
+const successorRoom = 500
 
 export const taskLimit: Filter = {
   name: 'task limit',

@@ -503,7 +503,7 @@ test('a node takes tasks up to its limit, and fewer if their spec is large', () 
   const { max } = limits.nodeTasks
   assert.deepEqual(place(manyTasks(max + 1)), { n00000: max })
   const Env = Array.from({ length: 5000 }, (_, at) => `V${at}=1`)
-  assert.deepEqual(place(manyTasks(200, { spec: { ContainerSpec: { Image: 'a', Env } } })), { n00000: 97 })
+  assert.deepEqual(place(manyTasks(200, { spec: { ContainerSpec: { Image: 'a', Env } } })), { n00000: 49 })
 })
 
 test('a step tries only some of the tasks that wait for their data, even if it decides nothing', () => {
