@@ -151,9 +151,7 @@ test('a Compose model as the body of a deployment', async (t) => {
     const cpuSeconds = () =>
       Number(readFileSync(`/proc/${skepd.pid}/stat`, 'utf8').split(') ')[1]?.split(' ')[13]) / 100
     const usedBefore = cpuSeconds()
-    const endless = many(60, (at) =>
-      at < 2 ? { volumes: ['/data'] } : { volumes_from: [`s${at - 1}`, `s${at - 2}`] },
-    )
+    const endless = one({ command: 'a '.repeat(4_000_000) })
     const gone = new AbortController()
     const request = new DaemonClient(skepd.host).send('POST', shop, { json: endless, signal: gone.signal })
     await eventually('its process', () => mainThread('children') !== before)
