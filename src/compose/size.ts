@@ -73,6 +73,10 @@ export function checkDeploymentSize({ model, positions }: Project): void {
     withLocation(['services', key], positions, () => {
       if (references > limits.projectReferences.max)
         throw new Error(`the project exceeds the limit of ${formatLimit(limits.projectReferences)}: split it`)
+      if (volumes.length > limits.specItems.max)
+        throw new Error(
+          `its mounts exceed the limit of ${formatLimit(limits.specItems)}: mount their directory instead`,
+        )
       for (const _ of hooks) size.addValue([environment, labels])
     })
   }

@@ -47,8 +47,8 @@ export async function checkExistingVolumes(
   for (const [key, { name }] of Object.entries(model.volumes)) {
     const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
-    // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
-    // The names travel in a URL, whose length is limited.
+    // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume. The names
+    // travel in a URL, whose length is limited.
     copies ??= (
       await Promise.all(splitIntoChunks(names, 100).map((some) => findCopies(api, nodeId, some)))
     ).flat()

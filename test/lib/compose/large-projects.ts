@@ -109,6 +109,10 @@ export const oversizedProjects: readonly OversizedProject[] = [
         `services:\n${services(250, (at) => `image: a, volumes: [/${at}], volumes_from: [${at === 0 ? '' : `s${at - 1}`}]`)}`,
       ),
   }),
+  ...refused('specItems', {
+    '3,000 mounts of one file': () =>
+      only(`${web}    volumes: [${repeat(3000, (at) => `'./a:/${at}:ro', `)}]`),
+  }),
   ...refused('projectSourceBytes', {
     'many secrets from one file': () => ({
       ...only(
