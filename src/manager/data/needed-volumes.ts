@@ -44,13 +44,13 @@ export function listNeededVolumes(view: View, node: Node, names: readonly string
 }
 
 /** An anonymous volume, with the task that has it or will get it. */
-export interface TaskVolume extends ServiceVolume {
+export interface VolumeOfTask extends ServiceVolume {
   readonly task: Task
 }
 
 /** Lists the anonymous volumes on a node that pass to the next task of their slot. */
-export function listInheritableVolumes(view: View, nodeId: string): readonly TaskVolume[] {
-  const volumes: TaskVolume[] = []
+export function listInheritableVolumes(view: View, nodeId: string): readonly VolumeOfTask[] {
+  const volumes: VolumeOfTask[] = []
   for (const task of view.tasks.by('node', nodeId)) {
     const service = view.services.get(task.serviceId)
     // A replica that was scaled away has left its volumes behind.
@@ -65,7 +65,7 @@ export function listInheritableVolumes(view: View, nodeId: string): readonly Tas
 }
 
 /** Lists the anonymous volumes that replicas have left behind on a node. */
-export function listVolumesLeftOn(view: View, nodeId: string): readonly (TaskVolume & KeptVolume)[] {
+export function listVolumesLeftOn(view: View, nodeId: string): readonly (VolumeOfTask & KeptVolume)[] {
   const owners = view.tasks.by('node', nodeId).filter(({ status }) => status.container?.volumes)
   const services = new Set(owners.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
   return [...services].flatMap((service) =>
