@@ -9,7 +9,9 @@ import { sparedReplicas } from '../policy/service-size.js'
 /** The most slots that one plan creates. The next plan continues. */
 const slotsPerPlan = 10_000
 
-/** A waiting task takes about a tenth of this. The rest is for its slot's history, and for all other work. */
+/** The part of the heap that the daemon and the tasks of its own node need. */
+export const reservedHeapBytes = 144 * 2 ** 20
+/** A waiting task takes about a tenth of this. The rest is for its successor in an update, and its slot's history. */
 const heapBytesPerTask = 16 * 1024
 
 /** The scheduler tries each waiting task with local mounts again after every change, so a service gets fewer of those. */
@@ -17,7 +19,10 @@ const unsettledWithMounts = 500
 
 /** Returns how many more tasks the backlog has room for. */
 export function countBacklogRoom({ heapLimitBytes = Infinity }: Env, view: View): number {
-  return Math.floor(heapLimitBytes / heapBytesPerTask) - view.tasks.countBy('phase', 'unassigned')
+  return (
+    Math.floor((heapLimitBytes - reservedHeapBytes) / heapBytesPerTask) -
+    view.tasks.countBy('phase', 'unassigned')
+  )
 }
 
 /**

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
+import { reservedHeapBytes } from '../../../../src/manager/orchestrator/backlog.js'
 import type { LoopFactory } from '../../../../src/manager/loop/loop.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
 import { getHistoryLimit } from '../../../../src/manager/orchestrator/reaper/plan.js'
@@ -18,7 +19,7 @@ const job = (name: string, MaxConcurrent: number): ServiceSpec => ({
 
 /** A swarm without nodes, whose leader has memory for 30 tasks that wait. */
 function smallLeader(): Harness {
-  const heapLimitBytes = 30 * 16 * 1024
+  const heapLimitBytes = reservedHeapBytes + 30 * 16 * 1024
   const loops = orchestratorLoops.map(
     (create): LoopFactory =>
       (context) =>
