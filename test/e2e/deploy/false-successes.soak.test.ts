@@ -73,11 +73,7 @@ test('an update does not complete while its node is frozen', { skip: needs('cli'
   await eventually('web:2', shows('web:2=Running'))
   worker.skepd.signal('SIGSTOP')
   try {
-    await eventually(
-      'the loss of the node',
-      async () => (await docker.ok('node ls')).includes('Down'),
-      60_000,
-    )
+    await eventually('the loss of the node', async () => (await docker.ok('node ls')).includes('Down'))
     assert.equal(await readState(), 'updating')
   } finally {
     worker.skepd.signal('SIGCONT')
