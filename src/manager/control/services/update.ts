@@ -71,7 +71,11 @@ export async function updateService(context: ControlContext, args: Args): Promis
   chooseRegistryAuth(findService(store.view, id), args)
   validateServiceSpec(spec, findService(store.view, id).spec)
   return changeOrPreview(context, args.dryRun, (tx) => {
-    const before = tx.services.get(id)?.spec
+    const service = tx.services.get(id)
+    const before = service?.spec
+    // A deployment never does this, because `--force-recreate` is aimed at all its services.
+    if (service !== undefined && args.rollback === 'none' && forcesUnscheduledJob(service, spec))
+      tx.update('services', id, { cron: undefined })
     changeService(tx, { ...args, id, spec })
     if (before !== undefined && args.rollback === 'none') checkServiceVariables(spec, before)
     if (before !== undefined) endWaitOnRequest(tx, findService(tx, id), before)
@@ -199,8 +203,7 @@ function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: Revis
   if (cause === 'rollback') recordUpdates(tx, getStackName(service))
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   const spec = patch.spec ?? service.spec
-  const isForced = cause === 'update' && forcesUnscheduledJob(service, spec)
-  const job = (isForced ? undefined : scheduleJob(spec, tx.nowMs, service)) ?? startNextIteration(tx, service)
+  const job = scheduleJob(spec, tx.nowMs, service) ?? startNextIteration(tx, service)
   const isNewRelease = !isSameRelease(spec, service.spec)
   const updated = tx.update('services', service.id, {
     ...patch,
@@ -296,10 +299,10 @@ const rollBackProtected: typeof rollBackTo = (tx, service, next, message) => {
 }
 
 /** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */
-function startNextIteration(tx: Tx, { spec, jobStatus, cron }: Service): Patch<Service> {
+function startNextIteration(tx: Tx, { spec, jobStatus }: Service): Patch<Service> {
   if (!isJob(spec)) return {}
   const next = { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs }
-  return { jobStatus: next, ...(cron !== undefined && { cron: undefined }) }
+  return { jobStatus: next }
 }
 
 /** Refuses a change to the deprecated `Networks` field, unless the task template's networks change too. */

@@ -107,3 +107,18 @@ test('a job that loses its schedule runs only on request', async () => {
   assert.deepEqual(runs(), { iteration: 2, mayStart: true })
   assert.equal(fixture.service(job.id).cron, undefined)
 })
+
+test('a deployment that recreates all services does not run a job that has lost its schedule', async () => {
+  const fixture = new Fixture()
+  const deploy = (labels: Record<string, string>, ForceUpdate: number) => {
+    const Labels = { ...labels, 'com.docker.stack.namespace': 'shop' }
+    const services = [aSpec({ Labels, Mode: { ReplicatedJob: {} } }, {}, { ForceUpdate })]
+    const stack = { networks: [], configs: [], secrets: [], services, dependencies: [] }
+    return fixture.control.deployStack({ name: 'shop', stack, prune: false, dryRun: false })
+  }
+  await deploy(daily, 0)
+  await deploy({}, 0)
+  await deploy({}, 1)
+  const { cron, jobStatus } = fixture.store.view.services.list()[0] ?? assert.fail()
+  assert.deepEqual([jobStatus?.iteration, cron !== undefined, cron?.run], [0, true, undefined])
+})
