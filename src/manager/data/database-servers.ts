@@ -11,6 +11,7 @@ import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { View } from '../../store/schema.js'
 import { findReplicaService, listCopies } from './copies.js'
 import { isDownOrRemoved } from './leases.js'
+import { findDuplicateServices } from './locations.js'
 import { findDeclaringSpec, hasStarted, isNonLocal, wasOnShare } from './mounts.js'
 
 /** The nodes on which a task must not start, because its directory there belongs to another server. */
@@ -33,7 +34,11 @@ export function findTakenNodes(view: View, task: Task, placed: (key: string) => 
   const isClient = !isServer(task) && users.some((other) => isServer(other) && !isSibling(task, other))
   if (isClient) return none
 
-  const isRival = (other: Task) => areRivals(task, other) && hasDirectory(other, mount)
+  // An unknown image counts as a server if another service runs the same program there.
+  const duplicates = findDuplicateServices(view, view.services.get(task.serviceId)?.spec ?? {}, mount)
+  const isRival = (other: Task) =>
+    (areRivals(task, other) || duplicates.some(({ id }) => id === other.serviceId)) &&
+    hasDirectory(other, mount)
   const explain = (other: Task): DataWait => ({
     kind: 'duplicate',
     volume: { type: mount.type, source: mount.source },
