@@ -61,6 +61,9 @@ const keyPattern = /^(?:export\s+)?([\w.[\]-]+)[^\S\n]*(?:([=:])[^\S\n]*|(?=\n|$
 /** A quoted value, which may span several lines. */
 const quotedPattern = /^(?:"([^"\\]*(?:\\.[^"\\]*)*)"|'([^'\\]*(?:\\.[^'\\]*)*)')/s
 
+/** Compose takes a word after the closing quote for a variable without a value, so it is lost without an error. */
+const lostWordPattern = /^[^\S\n]*[\w.[\]-]+[^\S\n]*(?:\n|$)/
+
 const noAssignment = 'cannot read this line: write NAME=VALUE, in a UTF-8 file'
 
 /**
@@ -114,6 +117,12 @@ function readValue(
     const [value = ''] = line.split(' #', 1)
     return { value: interpolate(value.trimEnd(), lookup, missing), length: line.length }
   }
+  if (lostWordPattern.test(text.slice(quoted.length)))
+    throw new Error(
+      'the value goes on after its closing quote, and Compose drops the rest. ' +
+        "To keep the whole value, put it in single quotes, and write \\' for each ' in it. " +
+        'If a database already has the cut password, delete the rest',
+    )
   if (double === undefined) return { value: (single ?? '').replaceAll("\\'", "'"), length: quoted.length }
   const unescaped = double.replace(/\\([abfnrtv"\\$])/g, (_, char: string) =>
     char === '$' ? '$$' : (escapes[char] ?? char),

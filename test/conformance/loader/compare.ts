@@ -70,6 +70,8 @@ const ownRefusals: readonly RegExp[] = [
   /command: has (&&|>), but no shell runs it/,
   // Compose cuts `$name` out of the value. Only an env file counts, because Skep accepts that in a Compose file.
   /\.env:\d+: [\w.]+: has a \$ before a name that is not set/,
+  // Compose drops a word that follows a quoted value.
+  /\.env:\d+: the value goes on after its closing quote/,
 ]
 
 /** Lists how Skep reads a project differently from Compose, without telling the user. */

@@ -85,6 +85,23 @@ for (const project of projects) {
       assert.equal(passwordIn(project, `EARLIER=1\nEMPTY=\nPW=${written}`), value)
   })
 
+  test(`in ${what}, a quote does not cut a value`, () => {
+    for (const line of ['PW="k"s3cret', "PW='k's3cret\nA=1", "PW='k' s3cret"])
+      assert.match(
+        refusalOf(() => passwordIn(project, `A=1\n${line}`)),
+        /^\S+env:2: (?!.*s3cret).*goes on after its closing quote/,
+      )
+    const values = {
+      "'k\\'s'": "k's",
+      '\'"k"s\'': '"k"s',
+      '"k" # s': 'k',
+      '"k"\nA': 'k',
+      '"k"A="s"': 'k',
+    }
+    for (const [written, value] of Object.entries(values))
+      assert.equal(passwordIn(project, `PW=${written}`), value)
+  })
+
   test(`in ${what}, no error shows a value`, () => {
     for (const line of ['PW="s3cret', 'PW=s3cret${', 'P W=s3cret', 's3cret!'])
       assert.match(
