@@ -15,15 +15,17 @@ const shared = [
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
   /^src\/manager\/forwarding-control\./,
-  /^src\/manager\/orchestrator\/(status\/|(completion|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/orchestrator\/(status\/|(completion|crashes|node|slot|spec|restart-policy|dirty)\.)/,
+  /^src\/manager\/orchestrator\/dependencies\/related\./,
+  /^src\/manager\/releases\/(deployed|in-use|revisions)\./,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|revisions|stop-task)\./,
-  /^src\/manager\/policy\/(bucket-witness|current-task|deployments|good-release|equal|same-spec|publish-options)\./,
+  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|service-size|stop-task)\./,
+  /^src\/manager\/policy\/(bucket-witness|current-task|deployments|equal|same-spec|publish-options)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
-  /^src\/manager\/data\/(anonymous|copies|leases|mounts|moves)\./,
-  /^src\/features\/backups\/manager\/plans\./,
+  /^src\/manager\/data\/(anonymous|anonymous-databases|copies|kept-volumes|leases|mounts|moves|needed-volumes)\./,
+  /^src\/features\/backups\/manager\/(plans|live-databases)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

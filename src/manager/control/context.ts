@@ -1,8 +1,7 @@
 import type { NodeCredentials } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
 import type { Web } from '../../env/web.js'
-import { clusterError } from '../../model/errors.js'
-import type { Meta, Node, Service } from '../../model/objects.js'
+import type { Node, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { KeyPart } from '../keys/key-state.js'
@@ -62,16 +61,6 @@ export interface RaftMembers {
   canRemove(nodeId: string): boolean
   /** Whether the bucket has a vote, and the reachable managers would form no quorum without it. */
   needsBucketWitness(): boolean
-}
-
-/**
- * Refuses an update that is based on an outdated spec. Call it after all other validation, as Docker does. Unlike
- * Docker, it accepts an older version if the spec has not changed since then.
- * @throws {SwarmError} Unknown, which clients see as HTTP 500. Clients match on the error text.
- */
-export function checkVersion(object: Meta, version: number): void {
-  const isSameSpec = object.version === version || object.sameSpecVersions?.includes(version) === true
-  if (!isSameSpec) throw clusterError('Unknown', 'update out of sequence')
 }
 
 /** A default `RaftMembers` that needs no Raft: it treats every manager in the store as a reachable member. */

@@ -1,4 +1,4 @@
-import { badRequest, notFound, type SwarmError } from '../../model/errors.js'
+import { badRequest, clusterError, notFound, type SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
@@ -94,4 +94,14 @@ export function findStack(view: Pick<View, 'services'>, name: string): readonly 
 
 export function stackNotFound(name: string): SwarmError {
   return notFound('stack', name)
+}
+
+/**
+ * Refuses an update that is based on an outdated spec. Call it after all other validation, as Docker does. Unlike
+ * Docker, it accepts an older version if the spec has not changed since then.
+ * @throws {SwarmError} Unknown, which clients see as HTTP 500. Clients match on the error text.
+ */
+export function checkVersion(object: Meta, version: number): void {
+  const isSameSpec = object.version === version || object.sameSpecVersions?.includes(version) === true
+  if (!isSameSpec) throw clusterError('Unknown', 'update out of sequence')
 }

@@ -13,9 +13,9 @@ import type { Tx } from '../../store/store.js'
 import { explainDataOnNode } from '../data/node-removal.js'
 import { requireReachable } from '../policy/reachable-manager.js'
 import { orphanTask } from '../policy/stop-task.js'
-import { checkVersion, type ControlContext, type RaftMembers } from './context.js'
+import type { ControlContext, RaftMembers } from './context.js'
 import type { WriteArgs } from './interface.js'
-import { findNode } from './lookup.js'
+import { checkVersion, findNode } from './lookup.js'
 
 const dayMs = 24 * 60 * 60 * 1000
 /** How long a removed node's certificate stays blacklisted after it expires, to allow for clock skew. */

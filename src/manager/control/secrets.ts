@@ -16,9 +16,9 @@ import {
 import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
 import { dropEarlierReleases, listServicesNeeding } from '../releases/in-use.js'
-import { checkVersion, type ControlContext, type ControlPart } from './context.js'
+import type { ControlContext, ControlPart } from './context.js'
 import type { WriteArgs } from './interface.js'
-import { findConfig, findSecret } from './lookup.js'
+import { checkVersion, findConfig, findSecret } from './lookup.js'
 import type { Tx } from '../../store/store.js'
 import { hasSameContent, hasSameData, replaceFile } from './replace-file.js'
 

@@ -6,9 +6,9 @@ import { badRequest, badSpec, clusterError } from '../../model/errors.js'
 import type { Volume } from '../../model/objects.js'
 import { canonicalize, ClusterVolumeSpecSchema, type ClusterVolumeSpec } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
-import { checkVersion, type ControlContext } from './context.js'
+import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
-import { findVolume } from './lookup.js'
+import { checkVersion, findVolume } from './lookup.js'
 
 /**
  * Implements `Control.createVolume`.

@@ -1,7 +1,7 @@
 // Refuses an update of a service that loses a protection by accident. Only the route can tell, because it knows the
 // client: Docker's CLI edits the current spec, while an SDK replaces all labels with those that its caller names.
 import type { FastifyRequest } from 'fastify'
-import { checkVersion } from '../../manager/control/context.js'
+import { checkVersion } from '../../manager/control/lookup.js'
 import { badLabel } from '../../model/labels/index.js'
 import type { LabelName } from '../../model/labels/table.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'

@@ -7,6 +7,7 @@ import { EngineImages } from '../../../src/features/images/worker/engine-images.
 import { RegistryLink, type EngineLink } from '../../../src/features/images/worker/engine-link.js'
 import { writeManifest } from '../../../src/features/images/worker/manifest.js'
 import { NodeImages } from '../../../src/features/images/worker/node-images.js'
+import { upgradeSwarmDirectory } from '../../../src/model/old-formats/swarm-directory.js'
 import { SimulatedEngine, SimWorld } from '../../../src/worker/engine/index.js'
 import { needs } from '../../lib/needs.js'
 import { realEnv as env } from '../../lib/cluster/real-env.js'
@@ -53,6 +54,16 @@ test('a held image keeps its blobs', { skip }, async (t) => {
   const { disk, blobs, id } = await setUp(t)
   await disk.losePower('blobs')
   assert.ok(blobs.find(id))
+})
+
+test('a converted index keeps its images', { skip }, async (t) => {
+  const disk = await strictDisk(t)
+  env.files.makeDirectory(disk.path('images/held'))
+  disk.write('images/held/image', 'manifest')
+  await disk.flush()
+  await upgradeSwarmDirectory(env.files, disk.root)
+  await disk.losePower('images/index')
+  assert.equal(disk.read('images/index/image'), 'manifest')
 })
 
 test('a built image is whole when it gets its tag', { skip }, async (t) => {

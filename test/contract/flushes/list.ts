@@ -56,6 +56,7 @@ export const flushes: Readonly<Record<string, readonly Flush[]>> = {
   ],
   'features/backups/worker/node-backups.ts': [['restic.flush(paths)', 'restic: the first copy']],
   'features/images/worker/blob-store.ts': [['files.syncDirectory(this.#blobs)', 'images: a held image']],
+  'model/old-formats/swarm-directory.ts': [['files.syncDirectory(index)', 'images: a converted index']],
   'features/images/worker/node-images.ts': [['this.#link.flush()', 'images: a built image']],
   'features/images/worker/engine-link.ts': [["('sync', args)", 'images: a pulled image', "('true', args)"]],
   'features/images/worker/engine-cache.ts': [

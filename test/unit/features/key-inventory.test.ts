@@ -31,7 +31,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
     'no secret',
   ],
   [/\.(order|acmeAccounts|backupTarget|formerBackupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
-  [/^services\.(outage\.response\.url|errorResponses\.url|workingUrls)$/, 'no secret'],
+  [/^services\.(outage\.response\.url|(errorResponses|probe\.responses)\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],
   // Hashes of an image's name and owner.
   [/^localImages\.cacheKeys$/, 'no secret'],

@@ -97,6 +97,7 @@ test('docker start does not reach the container of an ended task whose successor
   const onNode = (id: string, state: TaskState, expected = [{ index: 0 }]) => ({
     task: aTask({ id, slot: 1, spec, data: { expected } }),
     status: { state, container: { containerId: id } },
+    hooks: { clientStop: { isAllowed: false } },
   })
   const old = onNode('db01', TaskState.Shutdown)
   const State = { Status: 'exited', Running: false, Pid: 0, ExitCode: 0, Error: '', StartedAt: '' }

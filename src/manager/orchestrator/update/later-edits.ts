@@ -9,7 +9,12 @@ import { getMountTarget } from '../../../model/volumes/local-volumes.js'
 import { parseNetworkLabels, publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
-import { canonicalize, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
+import {
+  canonicalize,
+  ServiceSpecSchema,
+  type ContainerSpec,
+  type PortConfig,
+} from '../../../model/spec/index.js'
 import type { View } from '../../../store/schema.js'
 import { listSpecsSincePrevious } from '../../releases/revisions.js'
 import { wasDeployed } from '../../releases/deployed.js'
@@ -45,6 +50,11 @@ function hasSameImage(a: Spec, b: Spec): boolean {
   return a.TaskTemplate?.ContainerSpec?.Image === b.TaskTemplate?.ContainerSpec?.Image
 }
 
+/** Identifies a port by its published number, or by its target if the swarm chooses that number. */
+export function identifyPort(port: PortConfig): string | number | undefined {
+  return port.PublishedPort ? formatPublishedPort(port) : port.TargetPort
+}
+
 function applyEdit(edit: Edit<Spec>): Spec {
   const { target } = edit
   const { ContainerSpec: container, Placement: placement, Networks } = target.TaskTemplate ?? {}
@@ -64,10 +74,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
     ...(target.EndpointSpec && {
       EndpointSpec: {
         ...target.EndpointSpec,
-        Ports: edited(
-          (spec) => spec.EndpointSpec?.Ports,
-          (port) => (port.PublishedPort ? formatPublishedPort(port) : port.TargetPort),
-        ),
+        Ports: edited((spec) => spec.EndpointSpec?.Ports, identifyPort),
       },
     }),
     TaskTemplate: {

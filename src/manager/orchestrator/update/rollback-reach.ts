@@ -1,6 +1,5 @@
 // Keeps a rollback from giving a service a wider reach than the release that it undoes: out of a VPN, out of its
 // internal networks, or onto ports and addresses that the release has closed. Writes nothing.
-import { formatPublishedPort } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
@@ -8,7 +7,7 @@ import { getNetworkOwnerName, isSidecar } from '../../../model/services/sidecars
 import { isSite } from '../../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/schema.js'
-import { opensAddress } from './later-edits.js'
+import { identifyPort, opensAddress } from './later-edits.js'
 
 type Spec = Service['spec']
 
@@ -52,7 +51,7 @@ function listRestoredPorts(current: Spec, earlier: Spec): readonly PortConfig[] 
   const before = earlier.EndpointSpec?.Ports ?? []
   const now = current.EndpointSpec?.Ports ?? []
   const isAmong = (ports: readonly PortConfig[], port: PortConfig) =>
-    ports.some((other) => formatPublishedPort(other) === formatPublishedPort(port))
+    ports.some((other) => identifyPort(other) === identifyPort(port))
   const hasNewPort = now.some((port) => !isAmong(before, port))
   const hasNewRoute = isSite(current.Labels) && !isSite(earlier.Labels)
   return hasNewPort || hasNewRoute ? before : before.filter((port) => isAmong(now, port))

@@ -94,7 +94,7 @@ test('a follower has no number of spare managers, which would hide the one of th
 test('a cron job shows its next run, its last result and its last success', async () => {
   const lastRun = { iteration: 2, startedAtMs: 4000, endedAtMs: 5000, result: 'failed' } as const
   const cron = { handled: [{ fromMs: 0, untilMs: 4e12 }], lastRun, lastSuccessMs: 3000 }
-  const job = aService({ id: 'backup', spec: { Name: 'backup' }, cron })
+  const job = aService({ id: 'backup', spec: { Name: 'backup', Labels: { 'skep.cron': '@daily' } }, cron })
   const text = await page(({ store }) => store.restore(2, [{ table: 'services', object: job }]))
   assert.deepEqual(text.match(/^skep_cron.*/gm), [
     'skep_cron_next_run_timestamp_seconds{service="backup",stack=""} 4000000000',

@@ -360,8 +360,8 @@ const cause = { kind: 'crashed', serviceName: 'web', text: 'it crashed' } as con
 
 test('an automatic rollback keeps the access rules of both releases, and pauses if they do not fit', () => {
   const { view } = new Fixture().store
-  const fail = (previousSpec: ServiceSpec) => {
-    const spec = { ...labelled(allow), UpdateConfig: { FailureAction: 'rollback' } }
+  const fail = (previousSpec: ServiceSpec, more: ServiceSpec = {}) => {
+    const spec = { ...labelled(allow), ...more, UpdateConfig: { FailureAction: 'rollback' } }
     return planFailure(
       view,
       aService({ id: 'web', spec, previousSpec: { Name: 'web', ...previousSpec } }),
@@ -372,11 +372,11 @@ test('an automatic rollback keeps the access rules of both releases, and pauses 
   assert.deepEqual(fail(labelled(auth)).spec, labelled({ ...auth, ...allow }))
   assert.deepEqual(fail(labelled({ 'skep.http.allow': '0.0.0.0/0' })).spec, labelled(allow))
   assert.deepEqual(fail(aSpec({})).spec, aSpec({}))
-  for (const previous of [
-    site('shop_web', 'a.test:80,b.test:80'),
-    { ...labelled({}), EndpointSpec: { Ports: [{ TargetPort: 80 }] } },
-  ])
-    assert.match(fail(previous).updateStatus?.message ?? '', /^update paused .* the site's new protection$/)
+  const published = { ...labelled({}), EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
+  assert.deepEqual(fail(published).spec, { ...labelled(allow), EndpointSpec: { Ports: [] } })
+  const otherPort = { EndpointSpec: { Ports: [{ PublishedPort: 22, TargetPort: 22 }] } }
+  for (const patch of [fail(site('shop_web', 'a.test:80,b.test:80')), fail(published, otherPort)])
+    assert.match(patch.updateStatus?.message ?? '', /^update paused .* the site's new protection$/)
 })
 
 test('an automatic rollback pauses if a public service would get a protected route', async () => {

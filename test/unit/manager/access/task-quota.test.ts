@@ -39,16 +39,14 @@ test('the status shows the containers of a removed service', async () => {
 
 test('refusing any number of replicas costs about as much as refusing a hundred', async () => {
   const shop = await Shop.open()
-  const cost = async (count: number) => {
+  const cost = async (count: number, refusal = /tasks, but may have 100/) => {
     const services = times(50, (at) => shopService(`shop_web${at}`, replicas(count)))
     const stack = { services, networks: [], configs: [], secrets: [], dependencies: [] }
     const before = process.cpuUsage()
-    await assert.rejects(
-      shop.ci.deployStack({ name: 'shop', stack, prune: false, dryRun: true }),
-      /tasks, but may have 100/,
-    )
+    await assert.rejects(shop.ci.deployStack({ name: 'shop', stack, prune: false, dryRun: true }), refusal)
     return process.cpuUsage(before).user
   }
-  const [few, many] = [await cost(100), await cost(Number.MAX_SAFE_INTEGER)]
-  assert.ok(many < 20 * few, `${many} µs against ${few} µs`)
+  const few = await cost(100)
+  for (const many of [await cost(4000), await cost(Number.MAX_SAFE_INTEGER, /the limit is 100,000 replicas/)])
+    assert.ok(many < 20 * few, `${many} µs against ${few} µs`)
 })
