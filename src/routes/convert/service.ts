@@ -8,8 +8,9 @@ import {
   type PortConfig,
   type ServiceSpec,
 } from '../../model/spec/index.js'
+import { argv, quoteCommand } from '../../model/text/shell.js'
 import { formatTime } from '../../model/text/time.js'
-import { isPaused } from '../../model/services/update-state.js'
+import { isPaused, isRollback, isUpdating } from '../../model/services/update-state.js'
 import { getReleases } from '../../model/services/releases.js'
 import type { ServiceResponse } from '../schema/types.js'
 import { stringifyExact } from './json.js'
@@ -44,12 +45,28 @@ export function hidesPause(service: Service): boolean {
   return service.updateStatus?.isScaled ?? hasNoReplicas
 }
 
+/**
+ * Returns the update that the Docker-compatible API shows. A stopped service gets no tasks, and Docker's CLI would wait
+ * for them forever unless the update is paused.
+ */
+function getShownUpdate(service: Service): UpdateStatus | undefined {
+  const { updateStatus, isStopped, spec } = service
+  if (hidesPause(service)) return undefined
+  if (!isStopped || !isUpdating(service) || updateStatus === undefined) return updateStatus
+  const start = quoteCommand(argv('skep start', spec.Name))
+  return {
+    ...updateStatus,
+    state: isRollback(service) ? 'rollback_paused' : 'paused',
+    message: `${updateStatus.message}; the service is stopped until you run ${start}`,
+  }
+}
+
 /** A service's JSON, split at the position of the `ServiceStatus` field. */
 const encodeParts = memoize(encode)
 
 /** The spec needs no conversion, because src/manager/control stores it in canonical form. */
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {
-  const update = hidesPause(service) ? undefined : service.updateStatus
+  const update = getShownUpdate(service)
   const first = {
     ...toMetaFields(service),
     Spec: service.spec,

@@ -4,6 +4,7 @@ import { test, type TestContext } from 'node:test'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
+import { encodeService } from '../../../../src/routes/convert/service.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { openStack, service, stopContainers } from './stack.js'
 
@@ -387,3 +388,17 @@ for (const [what, decide] of Object.entries({
     await shop.h.run(10_000)
     assert.deepEqual([shop.named('web').spec.Name, started.filter(isWeb)], ['web', []])
   })
+
+test("Docker's CLI sees a pause if a rollback stops the service again", async (t) => {
+  const shop = await openStack(t, { 'web:2': fails })
+  const shown = () => encodeService(shop.named('web')).toString()
+  await shop.deploy([service('web:1')])
+  await stopContainers(shop, 'web')
+  await shop.update(service('web:2', { UpdateConfig: { FailureAction: 'rollback' } }))
+  await shop.h.run(60_000)
+  assert.match(shown(), /"State":"rollback_paused".*stopped until you run 'skep start web'/)
+  await shop.operate('start')
+  await shop.h.run(60_000)
+  assert.deepEqual(shop.running(), ['web:1'])
+  assert.match(shown(), /"State":"rollback_completed"/)
+})
