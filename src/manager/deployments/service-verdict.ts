@@ -95,9 +95,11 @@ function explainDownReplicas(view: View, service: Service, nowMs: number): Deplo
 }
 
 /** Whether an earlier failure keeps the service from converging, even if all its replicas run. */
-function isBlockedByFailure(view: View, service: Service): boolean {
+function isBlockedByFailure(view: View, service: Service, nowMs: number): boolean {
   if (service.isStopped) return false
   if (isPaused(service) || hasAutoRollback(view, service)) return true
+  if (service.waitsFor !== undefined && judgeMigrations(view, [service], nowMs).state === 'failed')
+    return true
   const deployment = findOpenDeployment(view, getStackName(service))
   if (!deployment?.attempt.isHalted) return false
   return service.waitsFor !== undefined || mustComplete(view, service)
@@ -116,7 +118,7 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
     return { state: 'failed', cause: { ...cause, text: `${cause.text}; the old task runs on` } }
   }
 
-  const verdict = isBlockedByFailure(view, service)
+  const verdict = isBlockedByFailure(view, service, nowMs)
     ? judgeAnyRelease(view, service, nowMs)
     : judgeService(view, service, nowMs)
   if (verdict.state === 'done' && hasTasksLeftToStop(view, service, nowMs)) return running

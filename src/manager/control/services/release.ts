@@ -16,6 +16,7 @@ import { listFillingTasks } from '../../orchestrator/slot.js'
 import { computeServiceState, listSlots } from '../../orchestrator/status/service-state.js'
 import {
   hasFaultPassed,
+  hasOnlyWaited,
   isUnfinished,
   findLastGoodRelease,
   listHeldReleases,
@@ -73,7 +74,12 @@ function planLiveReleases(
 }
 
 /** Returns the release to which a rollback of an update goes. */
-function choosePrevious(tx: Tx, service: Service, next: Release, { good, held }: LiveReleases): Release {
+function choosePrevious(
+  tx: Tx,
+  service: Service,
+  next: Release,
+  { good, held }: LiveReleases,
+): Release | undefined {
   const { previous } = getReleases(service)
   const isNewRelease = !isSameRelease(next.spec, service.spec)
   // A failure of this update must not bring back the release that is being rolled back.
@@ -84,6 +90,8 @@ function choosePrevious(tx: Tx, service: Service, next: Release, { good, held }:
   // A failed release must not become the target, even if none has worked yet.
   const hasFailedUpdate = isPaused(service) && !isRollback(service)
   if (previous !== undefined && hasFailedUpdate) return previous
+  // A rollback does not wait, so it would start this release without its migration.
+  if (hasOnlyWaited(tx, service)) return held[0] ?? previous
   return held[0] ?? service
 }
 

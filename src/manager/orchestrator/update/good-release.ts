@@ -73,7 +73,18 @@ function hasReleaseWorked(view: View, service: Service, nowMs: number, isSuperse
     // The update is unfinished, so the spec is known to work only if the update is a rollback to the good release.
     return getReleases(service).good?.specVersion === service.specVersion
   }
+  if (hasOnlyWaited(view, service)) return false
   return view.tasks.by('service', service.id).some((task) => showsSuccess(view, service, task, nowMs))
+}
+
+/**
+ * Whether the newest release waits for its dependencies, and has never had a container. An edit must not keep it as an
+ * earlier release, because those start without waiting, and would skip the migration.
+ */
+export function hasOnlyWaited(view: View, { id, spec, waitsFor }: Service): boolean {
+  const hasRun = (task: Task) =>
+    task.status.container !== undefined && isSameExceptPlacement(task.spec, spec.TaskTemplate ?? {})
+  return waitsFor !== undefined && !view.tasks.by('service', id).some(hasRun)
 }
 
 /**
@@ -139,6 +150,7 @@ export function listHeldReleases(
   // These two have roles of their own.
   neededVersions.delete(good?.specVersion)
   neededVersions.delete(nextVersion)
+  if (hasOnlyWaited(view, service)) neededVersions.delete(service.specVersion)
 
   return listLiveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
 }

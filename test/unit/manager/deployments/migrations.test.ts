@@ -1,7 +1,7 @@
 // A release does not start without its migration, and nothing but a stop ends a migration that runs.
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { judgeMigrations } from '../../../../src/manager/deployments/service-verdict.js'
+import { judgeMigrations, judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { hasCompleted, isRunning } from '../../../../src/model/tasks/task-predicates.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
@@ -131,3 +131,37 @@ for (const [kind, migration] of Object.entries(kinds)) {
     assert.deepEqual([await verdict(), running()], ['done', ['web:3']])
   })
 }
+
+/** Deploys `web:2` with a migration that fails, while no earlier release runs. */
+async function openDownShop(t: TestContext, migration: ServiceSpec, before: 'nothing' | 'a stop') {
+  const shop = await openStack(t, { 'migrate:1': succeeds, 'migrate:2': fails })
+  const deploy = (tag: number) =>
+    shop.deploy([service(`migrate:${tag}`, migration), service(`web:${tag}`)], [needs])
+  if (before === 'a stop') await deploy(1).then(() => shop.operate('stop'))
+  assert.match(await deploy(2), /^failed/)
+  for (const action of ['stop', 'start'] as const) await shop.operate(action).then(() => shop.h.run(10_000))
+  return shop
+}
+
+const laterEdits: Readonly<Record<string, ServiceSpec>> = {
+  'a scaling': { Mode: { Replicated: { Replicas: 2 } } },
+  'a new variable': { TaskTemplate: { ContainerSpec: { Env: ['LOG=debug'] } } },
+}
+
+for (const [kind, migration] of Object.entries(kinds))
+  for (const before of ['nothing', 'a stop'] as const)
+    for (const [what, edit] of Object.entries(laterEdits))
+      test(`${what} starts no release without ${kind}, which has failed after ${before}`, async (t) => {
+        const { h, update, running, named } = await openDownShop(t, migration, before)
+        await update(service('web:2', edit))
+        await h.changeLeader()
+        await h.run(20_000)
+        assert.deepEqual(running(), [])
+        const target = named('web').previousSpec?.TaskTemplate?.ContainerSpec?.Image
+        assert.equal(target, before === 'a stop' ? 'web:1' : undefined)
+      })
+
+test('a start of one service does not wait for a migration that has failed in the first deployment', async (t) => {
+  const { h, named } = await openDownShop(t, once, 'nothing')
+  assert.equal(judgeReplicas(h.store.view, named('web'), h.store.clock.nowMs()).state, 'failed')
+})
