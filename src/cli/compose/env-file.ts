@@ -6,7 +6,7 @@ import { DirectoryError, type ReadFile } from '../../compose/project.js'
 import type { ProjectSize } from '../../compose/size.js'
 import { ownValue } from '../../env/own.js'
 import { errorText } from '../../model/errors.js'
-import { interpolate, type Lookup, type OnMissing } from './interpolate.js'
+import { interpolate, type Lookup, type OnMissing, type Use } from './interpolate.js'
 import type { ProjectReader } from './reader.js'
 
 /** Returns a lookup for the variables in `environment`. */
@@ -26,8 +26,7 @@ export function countingLookup(lookup: Lookup, size: ProjectSize): Lookup {
 /** A variable that a value in an env file uses, although it is unset and has no default. */
 export interface UnsetVariable extends Position {
   readonly name: string
-  /** Whether it is written `$A`, not `${A}`. */
-  readonly isBare: boolean
+  readonly use: Use
   /** The variable whose value uses it. */
   readonly key: string
 }
@@ -85,7 +84,7 @@ export function parseEnvFile(file: string, text: string, scope: EnvScope): void 
     const [matched, key = '', assign] = keyPattern.exec(rest) ?? []
     if (matched === undefined) throw new Error(noAssignment)
     skip(matched.length)
-    const missing: OnMissing = (name, isBare) => onUnset({ file, line, name, isBare, key })
+    const missing: OnMissing = (name, use) => onUnset({ file, line, name, use, key })
     const { value, length } =
       assign === undefined ? { value: outer(key), length: 0 } : readValue(rest, any, missing)
     if (value !== undefined) variables.set(key, value)
@@ -158,8 +157,9 @@ export function parseRawEnvFile(
  * @throws {ComposeError} for an unset `$A`, which is usually a part of a password. So the error does not show its name.
  */
 export function reportUnset(variable: UnsetVariable, warn: (text: string) => void): void {
-  const { file, name, isBare, key } = variable
-  if (!isBare) return warn(describeUnset(name, file))
+  const { file, name, use, key } = variable
+  if (use === 'guarded') return
+  if (use === 'braced') return warn(describeUnset(name, file))
   throw new ComposeError(
     'has a $ before a name that is not set, and Compose cuts both out of the value. ' +
       'To keep the whole value, put it in single quotes, or write $$ for each $. ' +

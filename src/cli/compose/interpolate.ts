@@ -4,8 +4,11 @@ import { limits } from '../../model/limits.js'
 /** Returns the value of a variable, or undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined
 
-/** Called for a variable that is unset and has no default. It is bare if it is written `$A`, not `${A}`. */
-export type OnMissing = (name: string, isBare: boolean) => void
+/** How a text uses the value of a variable: as `$A`, as `${A}`, or only if there is one, as in `${A:+--key $A}`. */
+export type Use = 'bare' | 'braced' | 'guarded'
+
+/** Called for a variable that is unset and has no default. */
+export type OnMissing = (name: string, use: Use) => void
 
 const name = /^[_a-z][_a-z0-9]*/i
 
@@ -36,14 +39,14 @@ export function interpolate(
 
 /** Evaluates what follows a dollar sign. @returns its value, and the index at which the text continues. */
 function evaluate(text: string, start: number, lookup: Lookup, missing: OnMissing, depth: number) {
-  const substitute = (variable: string, isBare: boolean): string => {
+  const substitute = (variable: string, use: Use): string => {
     const value = lookup(variable)
-    if (value === undefined) missing(variable, isBare)
+    if (value === undefined) missing(variable, use)
     return value ?? ''
   }
   if (text[start] === '$') return { value: '$', end: start + 1 }
   const [bare] = name.exec(text.slice(start)) ?? []
-  if (bare !== undefined) return { value: substitute(bare, true), end: start + bare.length }
+  if (bare !== undefined) return { value: substitute(bare, 'bare'), end: start + bare.length }
   if (text[start] !== '{') return { value: '$', end: start }
 
   const close = findClosingBrace(text, start)
@@ -54,10 +57,13 @@ function evaluate(text: string, start: number, lookup: Lookup, missing: OnMissin
     throw new Error('invalid use of $; write $$ for a dollar sign')
   }
   const end = close + 1
-  if (operator === undefined) return { value: substitute(variable, false), end }
+  if (operator === undefined) return { value: substitute(variable, 'braced'), end }
 
   const value = lookup(variable)
   const isSet = value !== undefined && (colon === '' || value !== '')
+  // `${PW:+--requirepass $PW}` loses a value, whereas `${DEBUG:+-v}` is a switch.
+  if (operator === '+' && value === undefined && new RegExp(`\\$\\{?${variable}\\b`).test(argument))
+    missing(variable, 'guarded')
   if (operator === '+') return { value: isSet ? interpolate(argument, lookup, missing, depth + 1) : '', end }
   if (isSet) return { value, end }
 

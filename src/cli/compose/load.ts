@@ -33,7 +33,7 @@ import {
   reportUnset,
 } from './env-file.js'
 import { extendServices } from './extends.js'
-import { interpolate, type Lookup } from './interpolate.js'
+import { interpolate, type Lookup, type Use } from './interpolate.js'
 import { mergeLayers, type MergeContext } from './layers.js'
 import { absolutePaths, defaultPaths } from './paths.js'
 import type { ProjectReader } from './reader.js'
@@ -82,9 +82,9 @@ function loadDocuments(file: string, context: LoadContext): readonly Layer[] {
   const text = reader.text(file)
   if (text === undefined) throw new ComposeError(`cannot find ${file}`)
   const lookup = countingLookup(uses.observe(context.lookup), reader.size)
-  const reportAt = (path: Path) => (name: string) => {
+  const reportAt = (path: Path) => (name: string, use: Use) => {
     uses.noteUnset(name, path)
-    warn(describeUnset(name, file))
+    if (use !== 'guarded') warn(describeUnset(name, file))
   }
   const documents = parseDocuments(file, text, reader.size, warn)
   reader.countDocuments(Math.max(documents.length, 1), file)

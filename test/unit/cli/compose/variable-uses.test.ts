@@ -46,6 +46,11 @@ test('a variable in .env counts if the project uses the value that has it', () =
   assert.deepEqual(findVariables(files).listUnset('db'), ['PW'])
 })
 
+test('a variable is missing if an alternative passes its value on', () => {
+  const files = { 'compose.yaml': project("command: 'x ${PW:+--requirepass $PW} ${A+${A}} ${B:+$B2}'") }
+  assert.deepEqual(findVariables(files).listUnset('db'), ['PW', 'A'])
+})
+
 test('a variable with a default or an alternative is not missing', () => {
   const files = { 'compose.yaml': project("command: 'x ${A:-} ${B-b} ${C:+c}'") }
   assert.deepEqual(findVariables(files).listUnset('db'), [])
