@@ -9,6 +9,7 @@ const home = '/((var/lib|bitnami)/(postgresql|pgsql|mysql|mariadb|mongodb|clickh
 const databaseDirectory = new RegExp(`^${home}(/|$)`)
 /** Excludes the subdirectories that servers may share, such as an archive of logs. */
 const serverDirectory = new RegExp(`^(${home}(/[\\d.]+)?(/(data|docker|main))?(/pgdata)?|/bitnami)$`)
+const dumpDirectory = new RegExp(`^${home}/(backup|dump|archive)s?(/|$)`)
 /** Other programs mount these paths too, so they count only with the image of a database. */
 const parentDirectory = /^\/(var|var\/lib|data|bitnami)$/
 const serverImage =
@@ -29,6 +30,11 @@ export function holdsDatabase(container: ContainerSpec | undefined, target: stri
   const configured = findConfiguredDirectory(container)
   if (configured !== undefined) return isWithin(configured, target) || isWithin(target, configured)
   return parentDirectory.test(target) && hasServerImage(container)
+}
+
+/** Whether `target` is a customary place for dumps, below a database's home but apart from its files. */
+export function isDumpDirectory(container: ContainerSpec, target: string): boolean {
+  return dumpDirectory.test(target) && !isWithin(findConfiguredDirectory(container) ?? '/', target)
 }
 
 /** Returns the path of the mount that has the directory on which a container's database server would run. */

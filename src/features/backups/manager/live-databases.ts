@@ -4,7 +4,11 @@ import type { Warning } from '../../../manager/problems/problem.js'
 import { parseBackupRules, savesMount, type BackupRules } from '../../../model/backups/backups.js'
 import { badLabel } from '../../../model/labels/index.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { findServerTarget, holdsDatabase } from '../../../model/volumes/database-directories.js'
+import {
+  findServerTarget,
+  holdsDatabase,
+  isDumpDirectory,
+} from '../../../model/volumes/database-directories.js'
 import { isReadOnlyBind, volumeKey, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { listDataMounts } from '../../../model/volumes/mount-kinds.js'
 import type { View } from '../../../store/schema.js'
@@ -15,7 +19,8 @@ const modeLabel = 'skep.backup.mode'
 function listDatabaseMounts(spec: ServiceSpec): readonly LocalMount[] {
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
   const mounts = listDataMounts(spec).filter(
-    ({ isReadOnly, target }) => !isReadOnly && holdsDatabase(container, target),
+    ({ isReadOnly, target }) =>
+      !isReadOnly && holdsDatabase(container, target) && !isDumpDirectory(container, target),
   )
   // A dump may lie below the server's directory. A backup then leaves that directory out.
   const target = findServerTarget(

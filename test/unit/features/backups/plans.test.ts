@@ -438,6 +438,7 @@ test('a database gets no live backup', async () => {
     create('shop_db', [], { Labels: live, TaskTemplate: { ContainerSpec: moved } }),
     refusal,
   )
+  await create('shop_dumper', [], mounting({ own: '/var/lib/postgresql/backups' }, live))
   const { id } = await create('shop_db', [], mounting({ data: pg, dumps }, dumping))
   await assert.rejects(create('shop_saver', [], mounting({ data: '/files' }, live)), refusal)
   await create('shop_saver', [], mounting({ dumps: '/files' }, live))
