@@ -3,12 +3,11 @@ import { byText } from '../env/order.js'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName, type Task } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { runsAsDesired } from '../model/tasks/task-predicates.js'
-import { TaskState, taskStateName } from '../model/tasks/task-state.js'
+import { taskStateName } from '../model/tasks/task-state.js'
 import { isTaskDirty } from '../manager/orchestrator/dirty.js'
-import { awaitsFirstTask } from '../manager/orchestrator/status/stage.js'
 import type { View } from '../store/store.js'
 import type { RouteContext } from './context.js'
+import { listForConvergence } from './convergence.js'
 import { hidesPause } from './convert/service.js'
 import { encodeTask } from './convert/task.js'
 import { sendList, sendObject } from './http/response.js'
@@ -37,9 +36,10 @@ export function registerTaskRoutes(app: FastifyInstance, context: RouteContext):
     // the service's own labels instead.
     const getServiceLabels = (task: Task) => view.services.get(task.serviceId)?.spec.Labels
     const isDiscovery = request.access.role === 'discover'
-    let tasks = selectTasks(view, filters, isDiscovery ? getServiceLabels : undefined)
+    const select = () => selectTasks(view, filters, isDiscovery ? getServiceLabels : undefined)
     // Docker's CLI sends this filter while it waits for a service to converge.
-    if (clock && filters.has('_up-to-date')) tasks = showUndecidedAsStarting(view, tasks, clock.nowMs())
+    const isWaiting = clock && filters.has('_up-to-date')
+    const tasks = isWaiting ? await listForConvergence(context.env, view, clock, select) : select()
     return sendList(reply, tasks, createEncoder(view))
   })
 
@@ -56,22 +56,6 @@ export function registerTaskRoutes(app: FastifyInstance, context: RouteContext):
 function createEncoder(view: View): (task: Task) => Buffer {
   const findNetwork = (id: string) => view.networks.get(id)
   return (task) => encodeTask(task, findNetwork)
-}
-
-/**
- * Shows running tasks as STARTING while Skep has not yet decided whether their service's new spec works. Docker's CLI
- * would otherwise report success too early. Other lists show these tasks as RUNNING, because they receive requests.
- */
-function showUndecidedAsStarting(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
-  const undecided = new Set<string | undefined>()
-  for (const serviceId of new Set(tasks.map((task) => task.serviceId))) {
-    const service = view.services.get(serviceId)
-    if (service !== undefined && awaitsFirstTask(view, service, nowMs)) undecided.add(serviceId)
-  }
-  return tasks.map((task) => {
-    if (!undecided.has(task.serviceId) || !runsAsDesired(task)) return task
-    return { ...task, status: { ...task.status, state: TaskState.Starting } }
-  })
 }
 
 /** Returns the tasks that match the filters. @param getLabels returns the labels to match `label` filters against. */

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { computeServiceState } from '../../../../src/manager/orchestrator/index.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { isRunning } from '../../../../src/model/tasks/task-predicates.js'
+import { listForConvergence } from '../../../../src/routes/convergence.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { passesEarly } from './shop.js'
 
@@ -113,4 +115,18 @@ for (const config of [{ FailureAction: 'continue' }, { MaxFailureRatio: 1 }])
     await h.updateService(id, (same) => same)
     await h.run(minuteMs)
     assert.deepEqual([update()?.state, images()], ['completed', ['app:2', 'app:2', 'app:2']])
+  })
+
+for (const isFrozen of [false, true])
+  test(`Docker's CLI ${isFrozen ? 'stops seeing the task of a frozen node' : 'keeps seeing a working task'} as running`, async (t) => {
+    const { h, id, updateAndFreeze } = await openWeb(t)
+    const { view, clock } = h.store
+    await updateAndFreeze()
+    if (!isFrozen) h.silent.clear()
+    await h.run(4800)
+    const [answer] = await Promise.all([
+      listForConvergence(h.env, view, clock, () => h.running(id)),
+      h.run(2500),
+    ])
+    assert.deepEqual(answer.map(isRunning), [!isFrozen])
   })
