@@ -25,7 +25,7 @@ const remove: Deed = async (shop, old) => {
   const { id } = shop.nodeOf(old)
   await demote(shop, old)
   await shop.until('the demotion', () => !shop.manager.members.has(id))
-  await shop.manager.control.removeNode({ id, force: false })
+  await shop.manager.control.removeNode({ id, force: true })
 }
 
 /** The commands that the status may advise, by their first words. */
