@@ -35,7 +35,8 @@ export const pruneCall = defineNodeCall({
   limits: { requestBytes: kilobytes, replyBytes: megabytes, timeoutMs: 10 * 60_000, perPeer: 2 },
 })
 
-export const maxNeededNames = 1000
+/** Twice as many of the longest names still fit into a request. */
+export const maxNeededNames = 250
 const Names = Type.Array(Type.String({ maxLength: 512 }), { maxItems: maxNeededNames })
 
 /** `images` are in the form of `imageKey`. */
@@ -62,5 +63,5 @@ export const findNeededCall = defineCall({
   servedBy: 'manager',
   request: NeededQuerySchema,
   reply: NeededObjectsSchema,
-  limits: { requestBytes: megabytes, replyBytes: 4 * megabytes, timeoutMs: 5000, perPeer: 2 },
+  limits: { requestBytes: 256 * kilobytes, replyBytes: 4 * megabytes, timeoutMs: 5000, perPeer: 2 },
 })
