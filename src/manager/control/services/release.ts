@@ -203,8 +203,9 @@ export function rollBackTo(tx: Tx, service: Service, next: Release, message: str
   const live = planLiveReleases(tx, service, next, findLastGoodRelease(tx, service, tx.clusterMs))
   // A second rollback undoes this one, unless another release is the last good one.
   const otherGood = live.good?.specVersion === live.newest.specVersion ? undefined : live.good
+  const undone = hasOnlyWaited(tx, service) ? undefined : service
   return {
-    ...setReleases({ ...live, previous: otherGood ?? service }),
+    ...setReleases({ ...live, previous: otherGood ?? undone }),
     updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
     // `depends_on` delays only stack deployments, so a rollback does not wait.
     waitsFor: undefined,

@@ -98,6 +98,14 @@ for (const [kind, migration] of Object.entries(kinds)) {
     assert.equal(judge().state, 'done')
   })
 
+  test(`a second rollback does not skip ${kind} that has failed`, async (t) => {
+    const { h, update, running, named } = await openShop(t, migration, fails)
+    const rollBack = () => update(named('web').spec, 'previous').then(() => h.run(20_000))
+    await rollBack()
+    await assert.rejects(rollBack(), /does not have a previous spec/)
+    assert.deepEqual(running(), ['web:1'])
+  })
+
   test(`a second deployment waits for ${kind}`, async (t) => {
     const { h, release, running, verdict, completed } = await openShop(t, migration, { ...succeeds, ...slow })
     await release(3)
