@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { isNamedAfter, loginCallerName } from '../model/access/access.js'
 import { getRepository } from '../model/backups/backups.js'
 import { requireCluster } from '../model/cluster/cluster-of.js'
+import { clusterVersion } from '../model/cluster/cluster-version.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
 import { getStackName } from '../model/stacks/stack.js'
@@ -28,10 +29,15 @@ const defaultAuditLimit = 100
 
 /** The routes behind `skep user` and `skep audit`. */
 export function registerUserRoutes(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
-  serve(app, operations.whoami, ({ access }, reply) => {
+  serve(app, operations.whoami, async ({ access }, reply) => {
+    await swarm.settled()
     const { name, fingerprint } = access.caller
-    const user = fingerprint === undefined ? undefined : access.localManager()?.view.users.get(name)
-    return sendJson(reply, user === undefined ? { name, role: 'admin', stacks: [] } : toUser(user))
+    const view = access.localManager()?.view
+    const user = fingerprint === undefined ? undefined : view?.users.get(name)
+    return sendJson(reply, {
+      ...(user === undefined ? { name, role: 'admin', stacks: [] } : toUser(user)),
+      ...(view && { clusterVersion: clusterVersion(view) }),
+    })
   })
 
   serve(app, operations.users, async ({ access }, reply) => {

@@ -22,6 +22,6 @@ export async function describeVariables(
     .filter(({ names }) => names.length > 0)
   const nothing = { recorded: {}, unset: [] }
   if (variables.length + unset.length === 0) return nothing
-  const { versions } = await call(api, 'GET /skep/v1/status')
-  return versions.clusterVersion < variablesFeature.since ? nothing : { recorded: { variables }, unset }
+  const { clusterVersion = 1 } = await call(api, 'GET /skep/v1/whoami')
+  return clusterVersion < variablesFeature.since ? nothing : { recorded: { variables }, unset }
 }

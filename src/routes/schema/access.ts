@@ -23,6 +23,15 @@ const UserSchema = responseStruct(
 )
 export type UserResponse = Spec<typeof UserSchema>
 
+const CallerSchema = responseStruct(
+  'Caller',
+  {
+    ...UserSchema.properties,
+    clusterVersion: optional(int64('The cluster version of the swarm. Only a manager knows it.')),
+  },
+  'The user who sends the request.',
+)
+
 const UserRequestSchema = requestStruct(
   'UserCreateRequest',
   {
@@ -121,8 +130,8 @@ export const accessOperations = {
     id: 'UserWhoami',
     stability: 'experimental',
     summary: 'Show the caller',
-    description: 'Clients use it to offer only what the role allows.',
-    responses: { 200: { description: 'The caller.', schema: UserSchema } },
+    description: 'Clients use it to offer only what the role and the swarm allow.',
+    responses: { 200: { description: 'The caller.', schema: CallerSchema } },
   }),
   users: operation({
     route: 'GET /skep/v1/users',

@@ -7,7 +7,7 @@ const newRequest =
   'openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ci -keyout key.pem'
 
 export const accessExamples: Examples = {
-  UserWhoami: { response: { name: 'local', role: 'admin', stacks: [] } },
+  UserWhoami: { response: { name: 'local', role: 'admin', stacks: [], clusterVersion: 3 } },
   UserCreate: {
     // The shell splits the body at spaces, so JSON's escapes stand for spaces and line breaks.
     reads: { csr: `${newRequest} | sed 's/ /\\\\u0020/g; s/$/\\\\n/' | tr -d '\\n'` },
