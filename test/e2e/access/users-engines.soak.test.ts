@@ -139,6 +139,9 @@ test('a deployer on real engines', { skip }, async (t) => {
         const stack = `version: "3.8"\nservices: { idle: { image: busybox, environment: [N=${at}], deploy: { replicas: 0 } } }`
         writeFileSync(join(home, 'shop/stack.yaml'), stack)
         await as(
+          'docker stack services -q shop | xargs -n1 docker service update -d --label-rm skep.container-name',
+        )
+        await as(
           'docker stack deploy --resolve-image never -c stack.yaml shop; docker stack ps shop; docker stack services shop',
         )
         assert.match(await as('docker service inspect shop_idle'), new RegExp(`N=${at}`))

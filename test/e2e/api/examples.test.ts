@@ -126,6 +126,7 @@ test('the examples of the API work when they are pasted into a shell in their or
       ),
     NodeVolumeDeletePlan: () => one.docker.ok('volume create old_data'),
     NodeVolumeForget: () => one.docker.ok('node update --availability drain node-1'),
+    NodeDelete: () => skep(one, ['volume', 'forget', 'db_data']),
     ProblemAcknowledge: async () => {
       await two.skepd.request('POST', '/swarm/leave')
       await eventually('the node to be down', async () =>

@@ -92,7 +92,7 @@ const before: Readonly<Record<string, string>> = {
       db: { image: postgres:17, volumes: [data:/data], deploy: *quick }\nvolumes: { data: }' >compose.yaml
     skep deploy`,
   'docs/reference/containers.md': 'docker swarm init',
-  'docs/reference/deployments.md': withService,
+  'docs/reference/deployments.md': `${changeShop}\ndocker service create -d --name web busybox`,
   'docs/reference/hardening.md': `docker swarm init
     echo abc | docker secret create db-password -`,
   'docs/reference/hooks.md': 'docker swarm init',

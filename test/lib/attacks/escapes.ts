@@ -187,7 +187,7 @@ export async function assertNoEscape(admin: ApiCall, deployers: readonly ApiCall
   const digest = `sha256:${'0'.repeat(64)}`
   const others = {
     'a new stack label': shopService(Name, { Labels: foreign }),
-    'many replicas': shopService(Name, { Mode: { Replicated: { Replicas: 1_000_000 } } }),
+    'many replicas': shopService(Name, { Mode: { Replicated: { Replicas: 100_000 } } }),
     'a foreign built image': shopService(Name, {
       Labels: { 'skep.image': 'local' },
       container: { Image: `a@${digest}` },

@@ -70,6 +70,7 @@ const firstPaths = [
   'e2e/docs/documents',
   'e2e/network/doctor-faults',
   'e2e/api/examples',
+  'e2e/guards/',
   'e2e/agent/faults-engine',
   'e2e/network/network',
   'e2e/docs/readme',
