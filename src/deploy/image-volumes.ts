@@ -192,7 +192,7 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageV
   return warnings
 }
 
-/** What a deployment does about the volumes that a service had before its removal. */
+/** A deployment's plan for the volumes that a service had before its removal. */
 interface RemovalPlan {
   readonly leaveData: readonly string[]
   readonly warnings: readonly string[]

@@ -31,7 +31,7 @@ export interface UnsetVariable extends Position {
   readonly key: string
 }
 
-/** What the env files of one list share. */
+/** The state that the env files of one list share. */
 export interface EnvScope {
   /** Finds the variables from outside the files, which take precedence in interpolation. */
   readonly lookup: Lookup

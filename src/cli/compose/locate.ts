@@ -150,7 +150,7 @@ export interface ProjectSource {
   readonly named?: readonly string[]
   readonly environment: Environment
   /**
-   * What the env files in `environment` have missed. Only `loadProject` reports it, so that a command such as
+   * The unset variables of the env files in `environment`. Only `loadProject` reports them, so that a command such as
    * `skep logs` still finds the project's name.
    */
   readonly unset?: readonly UnsetVariable[]

@@ -14,7 +14,7 @@ import type { CheckFailure, DeploymentCheck } from './check.js'
 import { judgeService, type ReleaseVerdict } from './service-verdict.js'
 import { isWatched } from './stable.js'
 
-/** What the checks say about a deployment. */
+/** The result of a deployment's checks. */
 export interface Review {
   readonly failures: readonly CheckFailure[]
   /** Whether a check has yet to get the observation that it needs. */

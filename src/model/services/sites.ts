@@ -192,7 +192,7 @@ export interface SiteOutage {
   readonly hasFailedDeployment?: true
 }
 
-/** What the leader saw when it last probed a site for a deployment. */
+/** The result of the leader's last probe of a site, for a deployment. */
 export interface ProbeRecord {
   /** The request that this answers: the `checkedSinceMs` of the deployment's entry for the site. */
   readonly requestMs: number

@@ -8,7 +8,7 @@ import type { Step } from '../next-step.js'
 
 export type StepAction = Extract<Step, { readonly kind: 'act' }>['action']
 
-/** What a hook may use of its task manager. */
+/** The part of its task manager that a hook may use. */
 export interface HookContext {
   readonly env: Env
   task(): AssignedTask

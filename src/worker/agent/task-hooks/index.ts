@@ -11,7 +11,7 @@ import { PauseHook } from './pause.js'
 import { ProxyHook } from './proxy.js'
 import { UsageHook } from './usage.js'
 
-/** What the hooks need from the worker. */
+/** The worker's services that the hooks use. */
 export interface HookHost extends DataHost {
   readonly meter?: Meter
 }

@@ -1,4 +1,4 @@
-// What the phases of a task's container share. A sandbox is a container's network namespace.
+// The state that the phases of a task's container share. A sandbox is a container's network namespace.
 import type { ContainerInspect, ImageInspect } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
