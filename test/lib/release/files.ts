@@ -10,6 +10,7 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/docs/tutorial-encryption.soak.test.ts',
   'e2e/docs/two-servers/power-cuts.soak.test.ts',
   'e2e/hosts/interruptions.soak.test.ts',
+  'e2e/hosts/upgrade-by-hand.soak.test.ts',
   'e2e/hosts/upgrade-from-release.soak.test.ts',
   'e2e/migrate/docker-20.soak.test.ts',
   'e2e/packaging/npm.soak.test.ts',
