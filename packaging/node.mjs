@@ -1,7 +1,7 @@
 // The Node.js that the packages bundle, and the SQLite addon compiled for it.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 import { env, execPath } from 'node:process'
 import { checkRelease } from './node-release.mjs'
 import { npmPack } from './npm-pack.mjs'
@@ -74,15 +74,13 @@ function downloaded(parent, arch) {
   const directory = resolve(parent, `node-${version}-${arch}`)
   if (existsSync(directory)) return directory
   const name = `node-linux-${arch}@${version}`
-  const part = `${directory}.part`
-  rmSync(part, { recursive: true, force: true })
-  mkdirSync(part, { recursive: true })
-  const packed = npmPack(name, part)
-  if (packed.integrity !== integrity[arch])
-    throw new Error(`${name} is not the one that packaging/node.json names`)
-  execFileSync('tar', ['-xzf', packed.tarball, '-C', part, '--strip-components=1', '--no-same-owner'])
-  rmSync(packed.tarball)
-  renameSync(part, directory)
+  buildAside(directory, (part) => {
+    const packed = npmPack(name, part)
+    if (packed.integrity !== integrity[arch])
+      throw new Error(`${name} is not the one that packaging/node.json names`)
+    execFileSync('tar', ['-xzf', packed.tarball, '-C', part, '--strip-components=1', '--no-same-owner'])
+    rmSync(packed.tarball)
+  })
   return directory
 }
 
@@ -93,19 +91,38 @@ function downloaded(parent, arch) {
  * @param {string} arch
  */
 function compileAddon(node, directory, arch) {
-  const part = `${directory}.part`
-  rmSync(part, { recursive: true, force: true })
-  cpSync(addonPackage, part, {
-    recursive: true,
-    dereference: true,
-    filter: (path) => path !== `${addonPackage}/build`,
-  })
-  execFileSync('npm', ['run', 'build-release'], {
-    cwd: part,
-    // Standard output lists only the packages.
-    stdio: ['ignore', process.stderr, process.stderr],
-    env: { ...env, npm_config_nodedir: node, npm_config_target: version, npm_config_arch: arch },
-  })
   rmSync(directory, { recursive: true, force: true })
-  renameSync(part, directory)
+  buildAside(directory, (part) => {
+    cpSync(addonPackage, part, {
+      recursive: true,
+      dereference: true,
+      filter: (path) => path !== `${addonPackage}/build`,
+    })
+    execFileSync('npm', ['run', 'build-release'], {
+      cwd: part,
+      // Standard output lists only the packages.
+      stdio: ['ignore', process.stderr, process.stderr],
+      env: { ...env, npm_config_nodedir: node, npm_config_target: version, npm_config_arch: arch },
+    })
+  })
+}
+
+/**
+ * Builds a directory under a name of its own, and then renames it. Runs of the tests that share a cache may do this at
+ * once, and the first result stays.
+ * @param {string} directory
+ * @param {(part: string) => void} build fills the empty directory `part`
+ */
+function buildAside(directory, build) {
+  mkdirSync(dirname(directory), { recursive: true })
+  const scratch = mkdtempSync(`${directory}.`)
+  // Unlike `scratch`, this gets the usual permissions.
+  const part = join(scratch, 'part')
+  try {
+    mkdirSync(part)
+    build(part)
+    if (!existsSync(directory)) renameSync(part, directory)
+  } finally {
+    rmSync(scratch, { recursive: true, force: true })
+  }
 }
