@@ -26,7 +26,7 @@ const exactWrites = new WeakMap<Output, unknown>()
 const edits = new WeakMap<Output, (text: string) => string>()
 let eraseProgress: (() => void) | undefined
 let isPlain = false
-let isWrapping = true
+let isVerbatim = false
 
 /** Escapes everything that this process writes to stdout and stderr from now on, also through `console`. */
 export function escapeOutput(): void {
@@ -36,7 +36,7 @@ export function escapeOutput(): void {
     stream.write = (data: string | Uint8Array, ...rest: unknown[]) => {
       eraseProgress?.()
       const text = typeof data === 'string' ? data : Buffer.from(data).toString()
-      const edited = edits.get(stream)?.(text) ?? text
+      const edited = isVerbatim ? text : (edits.get(stream)?.(text) ?? text)
       return write(fitToTerminal(stream, escapedLines(edited)), ...rest)
     }
   }
@@ -75,16 +75,16 @@ export function getTerminalWidth({ isTTY, columns }: Output): number | undefined
 export function fitToTerminal(output: Output, text: string): string {
   const width = getTerminalWidth(output)
   const isJson = /^[{[]\s*["{[]/.test(text)
-  return width === undefined || isJson || !isWrapping ? text : fitToWidth(text, width)
+  return width === undefined || isJson || isVerbatim ? text : fitToWidth(text, width)
 }
 
-/** Prints text whose line breaks matter, such as a file or a log. Like all output, it is escaped. */
+/** Prints a user's text, such as a file or a log, without wrapping or editing it. Like all output, it is escaped. */
 export function printUnwrapped(text: string): void {
-  isWrapping = false
+  isVerbatim = true
   try {
     process.stdout.write(text)
   } finally {
-    isWrapping = true
+    isVerbatim = false
   }
 }
 

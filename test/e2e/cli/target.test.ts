@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -56,4 +56,11 @@ test('a remedy leads to the swarm of the command', () => {
   )
   assert.match(run(`status --acknowledge 1 -H ${host}`).stderr, /'skep -H unix:\S+ status' lists/)
   assert.match(run('events --context staging').stderr, /'docker --context staging events'/)
+})
+
+test("a command in a user's text gets no flags", () => {
+  const label = "note=ask 'docker service ls' first"
+  execFileSync(process.execPath, [skepPath, '-H', host, 'label', label], { stdio: 'ignore' })
+  const { stdout } = run('--context staging label')
+  assert.ok(stdout.split('\n').includes(label), stdout)
 })
