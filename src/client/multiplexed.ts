@@ -26,18 +26,18 @@ export async function* readFrames(
     // Concatenate only once a frame is complete, because a large frame arrives in many chunks.
     if (size < neededBytes) continue
     const frames: StreamFrame[] = []
-    let buffer = Buffer.concat(chunks)
-    while (buffer.length >= headBytes) {
-      const end = headBytes + buffer.readUInt32BE(4)
-      neededBytes = end
-      if (buffer.length < end) break
-      frames.push({ stream: buffer[0] ?? 0, data: buffer.subarray(headBytes, end) })
-      buffer = buffer.subarray(end)
+    const buffer = Buffer.concat(chunks)
+    let at = 0
+    while (size >= headBytes) {
+      neededBytes = headBytes + buffer.readUInt32BE(at + 4)
+      if (size < neededBytes) break
+      frames.push({ stream: buffer[at] ?? 0, data: buffer.subarray(at + headBytes, at + neededBytes) })
+      at += neededBytes
+      size -= neededBytes
       neededBytes = headBytes
     }
     if (frames.length > 0) yield frames
-    chunks = [buffer]
-    size = buffer.length
+    chunks = [buffer.subarray(at)]
   }
 }
 

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { StreamFrame } from '../../client/multiplexed.js'
 import { newestFirst } from '../../deploy/tasks.js'
 import { groupBy } from '../../env/group-by.js'
+import { memoize } from '../../env/memoize.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 
 export interface LogLine {
@@ -14,24 +15,38 @@ export interface LogLine {
 }
 
 const errorStream = 3
-const prefix =
-  /^(\S+) (?:\S*,)?com\.docker\.swarm\.service\.id=(\w+),(?:\S*,)?com\.docker\.swarm\.task\.id=(\w+)\S* /
+const idsInDetails =
+  /^(?:\S*,)?com\.docker\.swarm\.service\.id=(\w+),(?:\S*,)?com\.docker\.swarm\.task\.id=(\w+)/
+
+/** Cached, because all lines of a task have the same details. */
+const parseDetails = memoize((details: string) => {
+  const [, serviceId, taskId] = idsInDetails.exec(details) ?? []
+  return serviceId === undefined || taskId === undefined ? undefined : { serviceId, taskId }
+})
 
 /**
  * Parses a frame of a service's log, which must have timestamps, details and whole lines.
  * @throws {Error} if the daemon reports that the log is incomplete.
  */
 export function parseLine({ stream, data }: StreamFrame): LogLine & { readonly serviceId: string } {
-  const line = data.toString().replace(/\r?\n$/, '')
-  const [start, time = '', serviceId = '', taskId = ''] = prefix.exec(line) ?? []
-  if (stream === errorStream || start === undefined) throw new Error(line)
+  const line = withoutLineEnd(data.toString())
+  const timeEnd = line.indexOf(' ')
+  const detailsEnd = line.indexOf(' ', timeEnd + 1)
+  const ids = detailsEnd < 0 ? undefined : parseDetails(line.slice(timeEnd + 1, detailsEnd))
+  if (stream === errorStream || ids === undefined) throw new Error(line)
   return {
-    time,
-    serviceId,
-    taskId,
+    time: line.slice(0, timeEnd),
+    serviceId: ids.serviceId,
+    taskId: ids.taskId,
     stream: stream === 1 ? 'stdout' : 'stderr',
-    text: line.slice(start.length),
+    text: line.slice(detailsEnd + 1),
   }
+}
+
+/** A regular expression would search the whole line. */
+function withoutLineEnd(line: string): string {
+  if (line.endsWith('\r\n')) return line.slice(0, -2)
+  return line.endsWith('\n') ? line.slice(0, -1) : line
 }
 
 export const byTime = (a: Pick<LogLine, 'time'>, b: Pick<LogLine, 'time'>): number =>

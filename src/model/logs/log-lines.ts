@@ -59,7 +59,7 @@ class OpenLines {
   /** Returns the line that this message ends, if any. */
   add(message: TaskLogMessage): TaskLogMessage | [] {
     const { source, timestampNs, data } = message
-    const isEnd = data.at(-1) === newline[0]
+    const isEnd = data[data.length - 1] === newline[0]
     if (isEnd && !this.isBuffering) return message
     const key = `${source.taskId} ${source.stream}`
     const line = this.#lines.get(key) ?? { source, timestampNs, parts: [], bytes: 0, waitedMs: 0 }

@@ -57,8 +57,13 @@ async function* framedMessages(
         if (messages.length > 0) yield messages
         throw new SwarmError('Unknown', data.toString('utf8').trim())
       }
-      const { bytes, ...head } = heads.read(data)
-      messages.push({ stream: stream === 2 ? 'stderr' : 'stdout', ...head, data: data.subarray(bytes) })
+      const { timestampNs, attrs, bytes } = heads.read(data)
+      messages.push({
+        stream: stream === 2 ? 'stderr' : 'stdout',
+        timestampNs,
+        attrs,
+        data: data.subarray(bytes),
+      })
     }
     yield messages
   }
@@ -149,7 +154,7 @@ class HeadReader {
     if (timestampNs === undefined) return { timestampNs: 0n, attrs: noAttrs, bytes: 0 }
     const detailsEnd = this.#withDetails ? line.indexOf(space, timeEnd + 1) : -1
     if (detailsEnd < 0) return { timestampNs, attrs: noAttrs, bytes: timeEnd + 1 }
-    const details = line.toString('utf8', timeEnd + 1, detailsEnd)
+    const details = detailsEnd === timeEnd + 1 ? '' : line.toString('utf8', timeEnd + 1, detailsEnd)
     if (details !== this.#details) {
       this.#details = details
       this.#attrs = details === '' ? noAttrs : readAttrs(details)
