@@ -517,7 +517,7 @@ export class KernelDataPath implements DataPath {
     if (suspects.length === 0) return
     // A missing namespace file does not prove that the container has ended. Discard an endpoint only if its interface
     // is gone, or the engine has moved it back to the host.
-    const returned = new Set((await this.#kernel.list(undefined)).links.map(({ name }) => name))
+    const returned = new Set((await this.#kernel.listLinks(undefined)).map(({ name }) => name))
     for (const endpoint of suspects)
       if (this.isLost(endpoint) || returned.has(vethNames(endpoint.id, false).inner))
         await this.#discard(endpoint)

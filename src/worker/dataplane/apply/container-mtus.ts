@@ -38,7 +38,7 @@ export class ContainerMtus {
     const unchecked = endpoints.filter((endpoint) => this.#known.get(endpoint) !== mtus.within)
     const namespace = getNamespaceName(networkId)
     // One listing spares a look into each container. The routes of a wide interface need that look anyway.
-    const { links } = unchecked.every(isWide) ? { links: [] } : await this.#kernel.list(namespace)
+    const links = unchecked.every(isWide) ? [] : await this.#kernel.listLinks(namespace)
     for (const endpoint of unchecked) {
       const fits =
         !isWide(endpoint) && links.some(({ name, mtu }) => name === endpoint.device && mtu === mtus.within)
@@ -53,7 +53,7 @@ export class ContainerMtus {
 
   /** Returns false if the engine has yet to configure the interface. */
   async #fit(namespace: string, endpoint: LocalEndpoint, mtus: NetworkMtus): Promise<boolean> {
-    const { links, entries } = await this.#kernel.list(endpoint.sandbox)
+    const { links, entries } = await this.#kernel.listRoutes(endpoint.sandbox)
     const inner = links.find(({ mac }) => mac === endpoint.mac)
     if (inner === undefined) return false
 

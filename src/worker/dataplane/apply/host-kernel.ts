@@ -20,8 +20,16 @@ import {
   type Link,
   type KernelOperation,
 } from '../netlink/entries.js'
-import { socketAddress } from '../netlink/messages.js'
-import { addLink, deleteLink, getLink, listEntries, listLinks, encodeRequest } from '../netlink/requests.js'
+import { socketAddress, type NetlinkRequest } from '../netlink/messages.js'
+import {
+  addLink,
+  deleteLink,
+  getLink,
+  listEntries,
+  listLinks,
+  listRoutes,
+  encodeRequest,
+} from '../netlink/requests.js'
 import { decodeLinkEvent, decodeRouteEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
@@ -57,11 +65,28 @@ class HostKernel extends HostCommandRunner implements Kernel {
   #deletionCount = 0
 
   list(namespace: string | undefined, sysctls: readonly string[] = []): Promise<Listing> {
+    return this.#dump(namespace, listEntries(namespace === undefined ? ownProtocol : 0), sysctls)
+  }
+
+  async listLinks(namespace: string | undefined): Promise<Listing['links']> {
+    return (await this.#dump(namespace, [])).links
+  }
+
+  listRoutes(namespace: string): Promise<Listing> {
+    return this.#dump(namespace, [listRoutes(0)])
+  }
+
+  /** Lists the links, whose names the entries need, and then the entries that `requests` ask for. */
+  #dump(
+    namespace: string | undefined,
+    requests: readonly NetlinkRequest[],
+    sysctls: readonly string[] = [],
+  ): Promise<Listing> {
     return this.#withSocket(namespace, 'read the network', async (socket) => {
       const links = await socket.dumpInPool(listLinks, decodeLinkEvent)
       const names = new Map(links.map(({ index, name }) => [index, name]))
       const dumps = []
-      for (const request of listEntries(namespace === undefined ? ownProtocol : 0))
+      for (const request of requests)
         dumps.push(
           await socket.dumpInPool(request, (message) =>
             decodeRouteEvent(message, (index) => names.get(index)),
@@ -70,7 +95,8 @@ class HostKernel extends HostCommandRunner implements Kernel {
       return {
         links,
         entries: dumps.flat().filter((event) => event.kind === 'entry'),
-        sysctls: libc.inNamespace(getPath(namespace), () => sysctls.flatMap(readSysctl)),
+        sysctls:
+          sysctls.length === 0 ? [] : libc.inNamespace(getPath(namespace), () => sysctls.flatMap(readSysctl)),
       }
     })
   }

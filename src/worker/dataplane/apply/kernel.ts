@@ -20,6 +20,10 @@ export interface Kernel extends CommandRunner {
    * Skep's.
    */
   list(namespace: string | undefined, sysctls?: readonly string[]): Promise<Listing>
+  /** Like `list`, with only the links. That takes one request instead of six. */
+  listLinks(namespace: string | undefined): Promise<Listing['links']>
+  /** Like `list`, with only the links and the routes. */
+  listRoutes(namespace: string): Promise<Pick<Listing, 'links' | 'entries'>>
   /**
    * Runs all operations, even if some fail. They run in order, except that sysctls come last.
    * @returns the error of each failed operation.

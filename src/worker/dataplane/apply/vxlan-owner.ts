@@ -48,7 +48,7 @@ function vxlanIdInUseError(vxlanId: number, owner: string): SwarmError {
 }
 
 async function findDevice(kernel: Kernel, namespace: string | undefined, vxlanId: number) {
-  const { links } = await kernel.list(namespace)
+  const links = await kernel.listLinks(namespace)
   const hasId = (entry: NetworkEntry) =>
     entry.kind === 'link' && entry.link.kind === 'vxlan' && entry.link.vxlanId === vxlanId
   return links.find(({ entries }) => entries.some(hasId))?.name

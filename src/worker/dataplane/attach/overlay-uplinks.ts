@@ -62,7 +62,7 @@ export class OverlayUplinks {
   }
 
   async #exists(part: string, device: string): Promise<boolean> {
-    const { links } = await this.#kernel.list(getNamespaceName(part))
+    const links = await this.#kernel.listLinks(getNamespaceName(part))
     return links.some(({ name }) => name === device)
   }
 }

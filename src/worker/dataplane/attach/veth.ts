@@ -43,7 +43,7 @@ export async function setAddress(
 ): Promise<void> {
   try {
     // The engine chooses the name of the interface.
-    const device = (await kernel.list(sandbox)).links.find((link) => link.mac === mac)?.name
+    const device = (await kernel.listLinks(sandbox)).find((link) => link.mac === mac)?.name
     if (device !== undefined)
       await changeAll(kernel, sandbox, [{ verb: 'set', entry: { kind: 'address', device, address } }])
   } catch (error) {

@@ -77,13 +77,13 @@ function dump(type: number, headerBytes: number, ...header: number[]): NetlinkRe
 
 export const listLinks = dump(RTM.LINK, ifinfomsgBytes)
 
-/**
- * Returns the requests that list addresses, routes, neighbours, FDB entries and routing rules.
- * @param routeProtocol asks the kernel to omit the routes of other protocols. 0 means all.
- */
+/** @param protocol asks the kernel to omit the routes of other protocols. 0 means all. */
+export const listRoutes = (protocol: number): NetlinkRequest => dump(RTM.ROUTE, 12, 0, 0, 0, 0, 0, protocol)
+
+/** Returns the requests that list addresses, routes, neighbours, FDB entries and routing rules. */
 export const listEntries = (routeProtocol: number): readonly NetlinkRequest[] => [
   dump(RTM.ADDR, 8),
-  dump(RTM.ROUTE, 12, 0, 0, 0, 0, 0, routeProtocol),
+  listRoutes(routeProtocol),
   dump(RTM.NEIGH, 12),
   dump(RTM.NEIGH, 12, AF_BRIDGE),
   dump(RTM.RULE, 12),

@@ -150,6 +150,21 @@ test("a container's address in the gateway network gives way to the engine's, an
   assert.match(readAddress(), /^10\.99\.0\./)
 })
 
+test("a container's start reads no namespace in full", async (t) => {
+  const { kernel, dataPath } = await aHost(t)
+  kernel.links = [...kernel.links, aDevice('uplink'), aDevice('skgweb')]
+  await dataPath.openGateway(gatewaySettings())
+  await dataPath.openNetwork(network)
+  kernel.take()
+  const endpoint = await dataPath.attach(local, true)
+  await dataPath.updateMtus([endpoint])
+  assert.deepEqual(kernel.take(/: list/), [
+    'sk-gateway: list links',
+    'sk-web: list links',
+    `${local.sandbox}: list routes`,
+  ])
+})
+
 test('a network without IPv6 leaves the default route to a gateway network that has it', async (t) => {
   const { dataPath } = await aHost(t)
   await dataPath.openGateway(dualStackGateway.settings)
@@ -740,7 +755,8 @@ function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   t.after(() => rmSync(directory, { recursive: true }))
   const trials = 'vxlan bridge veth nftables rules'.replaceAll(' ', '\n')
   const kernel = new ScriptedKernel({ 'unshare --net sh': trials })
-  for (const name of ['run', 'list'] as const) t.mock.method(hostKernel, name, kernel[name].bind(kernel))
+  for (const name of ['run', 'list', 'listLinks'] as const)
+    t.mock.method(hostKernel, name, kernel[name].bind(kernel))
   t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
   if (isLocked) t.after(lockHostNetwork(directory) ?? assert.fail('the lock is taken'))
   void new FakeNetlink(t)

@@ -448,13 +448,10 @@ test('a refused peer is logged once and is not drift, but any other missing peer
 /** Gives each of these namespaces VXLAN devices, with their IDs by name. */
 function giveVxlans(kernel: ScriptedKernel, devices: Record<string, Record<string, number>>): void {
   const settings = { kind: 'vxlan', mac, port: 4789, local: '10.77.0.1' } as const
-  kernel.list = async (namespace = 'host') => ({
-    links: Object.entries(devices[namespace] ?? {}).map(([name, vxlanId]) =>
+  kernel.listLinks = async (namespace = 'host') =>
+    Object.entries(devices[namespace] ?? {}).map(([name, vxlanId]) =>
       aDevice(name, mac, { ...settings, name, vxlanId }),
-    ),
-    entries: [],
-    sysctls: [],
-  })
+    )
 }
 
 test('a link whose VXLAN ID is taken is created again once the ID is free', async (t) => {

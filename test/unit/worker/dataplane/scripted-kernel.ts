@@ -26,6 +26,16 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
     return { links: this.links, entries: this.entries, sysctls: sysctls.map((pair) => sysctlEntry(...pair)) }
   }
 
+  async listLinks(namespace: string | undefined) {
+    await this.#record(namespace, 'list links')
+    return this.links
+  }
+
+  async listRoutes(namespace: string) {
+    await this.#record(namespace, 'list routes')
+    return { links: this.links, entries: this.entries }
+  }
+
   async change(namespace: string | undefined, operations: readonly KernelOperation[]) {
     const failures = new Map<KernelOperation, KernelError>()
     for (const operation of operations)
