@@ -18,6 +18,11 @@ const transientMs = 500
  * know that right away to stop a failing update.
  */
 const maxReportsInFlight = 4
+/**
+ * While this many tasks are on their way to RUNNING, a report waits for their statuses to join it. Each report costs the
+ * managers a commit and a round of their control loops, and the engine needs much longer for so many tasks anyway.
+ */
+const batching = { minTasks: 10, delayMs: 200 }
 
 type Send = (message: AgentMessage) => void
 
@@ -36,10 +41,13 @@ export class Reporter {
   readonly #unsent: WorkQueue
   /** The statuses in each unacknowledged report, by report number. */
   readonly #inFlight = new Map<number, ReadonlyMap<string, TaskReport>>()
+  /** The tasks whose newest status is short-lived. */
+  readonly #starting = new Set<string>()
   readonly #settled = new Condition()
   #send: Send | undefined
   #nextReport = 1
   #scheduled = false
+  #cancelDelay: (() => void) | undefined
   /** True if an unsent status reports that a task has ended. */
   #hasEnded = false
 
@@ -55,10 +63,12 @@ export class Reporter {
   update(taskId: string, status: TaskReport, isTransient: boolean): void {
     this.#pending.set(taskId, status)
     if (!isTransient) {
+      this.#starting.delete(taskId)
       if (status.state > TaskState.Running) this.#hasEnded = true
       this.#release(taskId)
       return
     }
+    this.#starting.add(taskId)
     this.#unsent.delete(taskId)
     this.#unsent.addAfter(taskId, transientMs)
   }
@@ -66,6 +76,7 @@ export class Reporter {
   /** Drops the pending status of a task that no longer belongs to this node. */
   forget(taskId: string): void {
     this.#pending.delete(taskId)
+    this.#starting.delete(taskId)
     this.#unsent.forget(taskId)
     this.#settled.notify()
   }
@@ -115,7 +126,11 @@ export class Reporter {
   }
 
   #schedule(): void {
-    if (this.#scheduled) return
+    if (this.#scheduled || this.#unsent.size === 0) return
+    if (this.#starting.size >= batching.minTasks) {
+      this.#cancelDelay ??= this.#env.after(batching.delayMs, () => this.#flush())
+      return
+    }
     this.#scheduled = true
     this.#env.defer(() => {
       this.#scheduled = false
@@ -124,6 +139,8 @@ export class Reporter {
   }
 
   #flush(): void {
+    this.#cancelDelay?.()
+    this.#cancelDelay = undefined
     while (this.#send !== undefined && this.#isReportDue) {
       const updates = this.#takeUnsent()
       if (this.#unsent.size === 0) this.#hasEnded = false

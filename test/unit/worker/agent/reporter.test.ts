@@ -53,6 +53,25 @@ test('statuses that arrive during a report are sent together in the next one', a
   assert.deepEqual(reports, [1, 20, 1, 100])
 })
 
+test('while many tasks start, their statuses share reports, and the last ones wait for none', async () => {
+  const env = new SimulatedEnv(1)
+  const reporter = new Reporter(env)
+  const reports: number[] = []
+  reporter.connected((message) => {
+    assert.ok(message.type === 'status')
+    reports.push(message.updates.length)
+    reporter.acknowledged(message.report, [])
+  })
+  const tasks = Array.from({ length: 22 }, (_, task) => `t${task}`)
+  for (const id of tasks)
+    reporter.update(id, { state: TaskState.Starting, timestampMs: 0, message: '' }, true)
+  for (const id of tasks) {
+    reporter.update(id, { state: TaskState.Running, timestampMs: 0, message: '' }, false)
+    await runFor(env, 21)
+  }
+  assert.deepEqual(reports, [10, 3, 1, 1, 1, 1, 1, 1, 1, 1, 1])
+})
+
 test('a transient status is reported only if the task stays in it, or when the agent stops', async () => {
   const env = new SimulatedEnv(1)
   const reporter = new Reporter(env)
