@@ -41,7 +41,7 @@ export const createDependencyLoop: LoopFactory = ({ store, newQueue }) => {
         if (after?.waitsFor === undefined) waiting.delete(id)
         else waiting.add(id)
       }
-      if (waiting.size > 0) queue.add(findProgressedService(change) ?? wholeCluster)
+      if (waiting.size > 0) for (const key of listConcernedKeys(view, change)) queue.add(key)
     },
     tick(work) {
       const keys = queue.take()
@@ -51,6 +51,14 @@ export const createDependencyLoop: LoopFactory = ({ store, newQueue }) => {
       return work.updateEach(queue, refresh, new Set(outdated))
     },
   }
+}
+
+/** Returns the IDs of the services that a change concerns, with their dependents, or else `wholeCluster`. */
+function listConcernedKeys(view: View, change: Change): readonly string[] {
+  // A wait depends on data only through the tasks that need it.
+  if (change.table === 'localVolumes') return []
+  if (change.table !== 'deployments') return [findProgressedService(change) ?? wholeCluster]
+  return view.services.by('stack', (change.after ?? change.before)?.stack).map(({ id }) => id)
 }
 
 /** Returns the ID of a service whose tasks or status have changed. That concerns only itself and its dependents. */

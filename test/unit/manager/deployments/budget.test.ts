@@ -112,8 +112,8 @@ test("an unchanged service's stage and last change are computed only once", asyn
   assert.equal(listSpecChanges(web.spec, next), listSpecChanges(web.spec, next))
 })
 
-test('a waiting service is not examined when a task of an unrelated one changes', async (t) => {
-  const { h, begin, create, named } = await openStack(t, slow)
+test('a waiting service is not examined when an unrelated task or deployment changes', async (t) => {
+  const { h, begin, create, named, attempt } = await openStack(t, slow)
   await create({ ...service('other:1'), Labels: {} })
   const rule = {
     serviceName: 'web',
@@ -126,12 +126,18 @@ test('a waiting service is not examined when a task of an unrelated one changes'
   await h.run(10_000)
   const [other, db] = [named('other'), named('db')]
   const lookups = t.mock.method(h.store.view.services, 'by')
-  const countLookups = async (serviceId: string, state: TaskState) => {
+  const report = (serviceId: string, state: TaskState) => () =>
+    h.report(h.tasks(serviceId)[0]?.id ?? '', state)
+  const countLookups = async (change: () => Promise<unknown>) => {
     lookups.mock.resetCalls()
-    await h.report(h.tasks(serviceId)[0]?.id ?? '', state)
+    await change()
     await h.run(100)
     return lookups.mock.calls.filter(({ arguments: [index, key] }) => index === 'name' && key === 'db').length
   }
-  assert.equal(await countLookups(other.id, TaskState.Running), 0)
-  assert.ok((await countLookups(db.id, TaskState.Starting)) > 0)
+  assert.equal(await countLookups(report(other.id, TaskState.Running)), 0)
+  const { attempt: _attempt, ...untracked } = findAttempt(h.store.view, attempt().id) ?? assert.fail()
+  const deployBlog = () =>
+    h.write((tx) => tx.create('deployments', { ...untracked, id: 'blog.1', stack: 'blog' }))
+  assert.equal(await countLookups(deployBlog), 0)
+  assert.ok((await countLookups(report(db.id, TaskState.Starting))) > 0)
 })
