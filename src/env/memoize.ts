@@ -17,12 +17,17 @@ export function memoize<Key extends object | string, Rest extends readonly unkno
   const ofObjects = new WeakMap<object, Known>()
   return (key, ...rest) => {
     const last = typeof key === 'string' ? ofStrings.get(key) : ofObjects.get(key)
-    if (last?.rest.length === rest.length && last.rest.every((value, at) => value === rest[at]))
-      return last.result
+    if (last !== undefined && areIdentical(last.rest, rest)) return last.result
     const known = { rest, result: compute(key, ...rest) }
     if (ofStrings.size === maxStrings) ofStrings.clear()
     if (typeof key === 'string') ofStrings.set(key, known)
     else ofObjects.set(key, known)
     return known.result
   }
+}
+
+function areIdentical(a: readonly unknown[], b: readonly unknown[]): boolean {
+  if (a.length !== b.length) return false
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false
+  return true
 }

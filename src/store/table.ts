@@ -126,6 +126,8 @@ class IndexBucket<T> {
   #few: readonly Row<T>[]
   #many: SortedRows<T> | undefined
   #list: readonly T[] = none
+  /** The table's count of changes when `#list` was last compared with the rows. */
+  #listedAfter = -1
 
   constructor(first: Row<T>, second: Row<T>) {
     this.#few = [first]
@@ -139,13 +141,16 @@ class IndexBucket<T> {
   /**
    * Returns the same array until an object changes, so callers can cache by identity. The exception is a list of zero
    * or one objects, which is a new array on each call.
+   * @param changes how often the table has changed. An object can change without its bucket's knowledge.
    */
-  list(): readonly T[] {
+  list(changes: number): readonly T[] {
+    if (changes === this.#listedAfter) return this.#list
     const rows = this.#many?.list() ?? this.#few
     if (rows.length < 2) return rows.map(({ object }) => object)
     const isSame =
       rows.length === this.#list.length && rows.every(({ object }, at) => object === this.#list[at])
     if (!isSame) this.#list = rows.map(({ object }) => object)
+    this.#listedAfter = changes
     return this.#list
   }
 
@@ -181,6 +186,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
   readonly #indexes: ReadonlyMap<string, Index<T>>
   /** The cached result of `list()`. Every change clears it. */
   #list: readonly T[] | undefined
+  #changes = 0
 
   constructor(rules: Readonly<Record<I, IndexRule<T>>>) {
     this.#indexes = new Map(
@@ -215,7 +221,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
   by(index: I, key: string | undefined): readonly T[] {
     const found = key === undefined ? undefined : this.#indexes.get(index)?.entries.get(key)
     if (found === undefined) return []
-    return found instanceof IndexBucket ? found.list() : [found.object]
+    return found instanceof IndexBucket ? found.list(this.#changes) : [found.object]
   }
 
   countBy(index: I, key: string): number {
@@ -231,6 +237,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     const row = known ?? (object && { id, object })
     if (row === undefined || old === object) return
     this.#list = undefined
+    this.#changes++
     if (object === undefined) this.#rows.delete(id)
     else if (known === undefined) this.#rows.add(row)
     else known.object = object

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Env } from '../../env/env.js'
+import { loadOnce } from '../../env/loader.js'
 import type { Expectation } from '../../manager/deployments/progress.js'
 import { SwarmError } from '../../model/errors.js'
 import type { CallerManager } from '../access/request-access.js'
@@ -17,7 +18,7 @@ import { awaitOutcome, type WaitingRequest } from './wait.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 
 /** Loaded on first use, because only managers need this code. */
-const loadReaders = () => import('./reports.js')
+const loadReaders = loadOnce(() => import('./reports.js'))
 const loadPlan = () => import('./action-plan.js')
 
 /** Reads a deployment. If it has converged, also waits until the nodes route requests to its tasks. */

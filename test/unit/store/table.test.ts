@@ -160,3 +160,14 @@ test('an update computes no index keys if their part of the object is the same',
   assert.equal(computed, 1)
   assert.equal(table.by('colour', 'red')[0]?.version, 2)
 })
+
+test("an index's list keeps its identity until one of its objects changes", () => {
+  const table = things()
+  for (const id of ['a', 'b']) table.set(id, thing(id, 1, ['red']))
+  const before = table.by('colour', 'red')
+  assert.equal(table.by('colour', 'red'), before)
+  table.set('c', thing('c', 1, ['blue']))
+  assert.equal(table.by('colour', 'red'), before)
+  table.set('a', { ...(before[0] ?? assert.fail()), version: 2 })
+  assert.equal(table.by('colour', 'red')[0]?.version, 2)
+})

@@ -92,7 +92,6 @@ const getCacheEntry = memoize(
  */
 export function computeServiceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
-  const facts = collectSlotFacts(view, service, nowMs)
   const image = view.localImages.get(getLocalDigest(service.spec))
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
   // The cache compares by identity. For several tasks, the store returns the same array until one of them changes. For
@@ -100,7 +99,8 @@ export function computeServiceState(view: View, service: Service, nowMs: number)
   const tasksKey = tasks.length > 1 ? tasks : tasks[0]
   const cache = getCacheEntry(service, tasksKey, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
-  if (cache.state === undefined || cache.state.state === 'failing') cache.state = computeState(view, facts)
+  if (cache.state === undefined || cache.state.state === 'failing')
+    cache.state = computeState(view, collectSlotFacts(view, service, nowMs))
   return cache.state
 }
 

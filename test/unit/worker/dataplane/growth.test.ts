@@ -23,10 +23,10 @@ import { aDevice, ScriptedKernel } from './scripted-kernel.js'
  */
 
 /**
- * The budget of function calls per existing container. Looking up its cached parts takes 103. Lower the budget when you
+ * The budget of function calls per existing container. Looking up its cached parts takes 91. Lower the budget when you
  * can.
  */
-const callsPerOtherContainer = 105
+const callsPerOtherContainer = 93
 
 const network: DataPathNetwork = {
   id: 'ingress',
