@@ -16,6 +16,9 @@ import { OptionError, parseCommandLine, usage } from './daemon/options.js'
 // On a host with much memory, V8 lets the heap grow to four times its live size before it collects garbage. That
 // memory is better left to the containers. Node.js does not accept this flag in `NODE_OPTIONS`.
 setFlagsFromString('--heap-growing-percent=60')
+// A deployment calls thousands of functions a few hundred times each. By default V8 optimizes them all, which costs more
+// CPU time than it saves.
+setFlagsFromString('--invocation-count-for-maglev=4000')
 
 const daemonName = detectDaemonName(process.argv[1])
 /** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
