@@ -13,7 +13,7 @@ export function backupStatus(backup: BackupState): readonly [Mark, string] {
   const { schedule, nextRunAt, lost, problem, hasFailed, activity, lastSuccessAt } = backup
   if (isRestoring(backup)) return ['busy', 'restoring']
   if (lost.length > 0) return ['fail', 'data unavailable']
-  if (schedule === '') return ['wait', 'no backup']
+  if (schedule === '') return backup.isStandby ? ['off', 'now the standby'] : ['wait', 'no backup']
   if (nextRunAt === undefined) return ['pause', 'suspended']
   if (activity !== 'idle') return ['busy', activity]
   if (problem !== '') return ['fail', hasFailed ? 'failed' : 'overdue']

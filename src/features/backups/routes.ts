@@ -334,6 +334,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       ...(leftOut.length > 0 && { leftOut }),
       hostname: copies[0] === undefined ? '' : getCopyHostname(view, copies[0]),
       schedule: plan?.schedule ?? '',
+      ...(isStandbyReplica(view, name) && { isStandby: true }),
       ...(plan && !isRebuilding(view) && { nextRunAt: nextRun(plan.schedule) }),
       ...(plan?.kind === 'data' && { mode: plan.rules.mode }),
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),

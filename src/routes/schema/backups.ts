@@ -104,6 +104,9 @@ const BackupStateSchema = responseStruct(
     ),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
+    isStandby: optional(
+      flag('Present for a former primary. It has no schedule, because the present one is saved.'),
+    ),
     nextRunAt: optional(time('The next time of the schedule. Absent while the swarm only reads its target.')),
     mode: optional(oneOf(['live', 'pause', 'stop'], 'What a backup does to the replica.')),
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),

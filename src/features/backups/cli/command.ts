@@ -235,7 +235,7 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
 
 function statusText(backup: BackupState): string {
   const { schedule, lost, problem, hasFailed, activity, lastSuccessAt } = backup
-  if (schedule === '') return 'no backup'
+  if (schedule === '') return backup.isStandby ? 'now the standby' : 'no backup'
   if (lost.length > 0) return 'lost with its node'
   if (problem !== '') return `${hasFailed ? 'failed' : 'overdue'}: ${problem}`
   return activity === 'idle' ? (lastSuccessAt ? 'ok' : 'scheduled') : activityText(backup)

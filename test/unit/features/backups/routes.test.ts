@@ -47,6 +47,20 @@ async function setUp(t: TestContext) {
   return { app, store, task }
 }
 
+addTargetChoice(backupCommand)
+
+/** Returns a function that runs `skep backup` against the app, and resolves with its output. */
+function routeCommandTo(t: TestContext, app: ReturnType<typeof testApp>['app']) {
+  t.mock.method(DaemonClient.prototype, 'json', async (_: string, path: string) =>
+    (await app.inject(path)).json(),
+  )
+  const log = t.mock.method(console, 'log', () => undefined)
+  return async (...words: readonly string[]) => {
+    await backupCommand.parseAsync([...words, '-H', 'unix:///unused.sock'], { from: 'user' })
+    return String(log.mock.calls.at(-1)?.arguments[0]).replaceAll(/ +/g, ' ')
+  }
+}
+
 test('the list does not call the last dump of a stopped service ok', async (t) => {
   const { app, store, task } = await setUp(t)
   const problem = async () => (await app.inject('/skep/v1/backups')).json<BackupList>().backups[0]?.problem
@@ -55,6 +69,16 @@ test('the list does not call the last dump of a stopped service ok', async (t) =
   assert.equal(await problem(), '')
   await store.update((tx) => tx.update('tasks', task.id, { desiredState: TaskState.Shutdown }))
   assert.equal(await problem(), 'db.1 does not run, so no dump has its latest writes')
+})
+
+test('skep backup ls does not say that a former primary has no backup', async (t) => {
+  const { app, store } = await setUp(t)
+  await store.update((tx) => {
+    tx.create('backups', { id: 'db.1', repository: 'services/db', volumes: ['dumps'], scheduledAfterMs: 0 })
+    tx.create('standbyPairs', { id: 'db', epoch: 1, generation: 2, primarySlot: 2, sync: 'on' })
+  })
+  const run = routeCommandTo(t, app)
+  assert.match(await run('ls'), /^db\.1 .* now the standby$/m)
 })
 
 test('skep backup history lists the runs of all backups, or those of one service', async (t) => {
@@ -66,15 +90,8 @@ test('skep backup history lists the runs of all backups, or those of one service
     tx.create('backups', { ...job, id: 'db.1', recentRuns: [failed, saved] })
     tx.create('backups', { ...job, id: '(swarm)', recentRuns: [saved] })
   })
-  t.mock.method(DaemonClient.prototype, 'json', async (_: string, path: string) =>
-    (await app.inject(path)).json(),
-  )
-  const log = t.mock.method(console, 'log', () => undefined)
-  addTargetChoice(backupCommand)
-  async function history(...names: readonly string[]) {
-    await backupCommand.parseAsync(['history', '-H', 'unix:///unused.sock', ...names], { from: 'user' })
-    return String(log.mock.calls.at(-1)?.arguments[0]).replaceAll(/ +/g, ' ').split('\n').slice(1)
-  }
+  const run = routeCommandTo(t, app)
+  const history = async (...names: readonly string[]) => (await run('history', ...names)).split('\n').slice(1)
   const ofDatabase = [
     'db.1 1970-01-01T01:00:00Z 2s failed: no room',
     'db.1 1970-01-01T00:00:00Z 1m1s succeeded',
