@@ -70,7 +70,9 @@ describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => 
     assert.deepEqual(await kindsIn('shop'), ['site'])
 
     const [, ...rollback] = problems[0]?.remedies.at(-1)?.command ?? []
-    assert.match(succeeded(await bed.skep(...rollback)), /shop is live at/)
+    // Without a terminal, nobody can confirm that the database still has the first password.
+    assert.match((await bed.skep(...rollback)).stderr, /PGPASSWORD of shop_app.* add --restore-secrets/)
+    assert.match(succeeded(await bed.skep(...rollback, '--restore-secrets')), /shop is live at/)
     assert.deepEqual(await kindsIn('shop'), [])
   })
 
