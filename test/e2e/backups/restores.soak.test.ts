@@ -44,8 +44,10 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
       return lab.run('skep deploy -c compose.yaml shop', code)
     }
     assert.match(await deploy(composeFile.replace(/.*backup.paths.*\n/, ''), 1), /needs skep.backup.paths/)
-    // This leaves a live copy of the database's files in the bucket.
-    await deploy(composeFile.replace(/paths: .*/, 'paths: all'))
+    const savingAll = composeFile.replace(/paths: .*/, 'paths: all')
+    assert.match(await deploy(savingAll, 1), /would make a corrupt copy of the database/)
+    // This leaves an old copy of the database's files in the bucket.
+    await deploy(savingAll.replace('mode: live', 'mode: pause'))
     await sql(2, 'create table notes (note text primary key)')
     await lab.run('skep backup now shop')
     await deploy(composeFile)
