@@ -258,7 +258,8 @@ be_primary() {
   fi
 
   read -r proven <"$dir/proven"
-  if [ "$sync" = starting ] && [ "$proven" != "$epoch" ] && ! kill -0 "$prover" 2>/dev/null; then
+  # In BusyBox's shell, which Alpine's images have, kill succeeds for an empty argument.
+  if [ "$sync" = starting ] && [ "$proven" != "$epoch" ] && { [ -z "$prover" ] || ! kill -0 "$prover" 2>/dev/null; }; then
     prove_sync &
     prover=$!
   fi

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { DatabaseOrder } from '../../../../src/features/standby/calls.js'
@@ -16,6 +19,20 @@ const image = { Entrypoint: ['docker-entrypoint.sh'], Cmd: ['postgres'] }
 
 test('the supervisor is valid shell', () => {
   assert.equal(spawnSync('sh', ['-n'], { input: supervisorScript, encoding: 'utf8' }).stderr, '')
+})
+
+test("a primary proves its standby also if kill accepts an empty argument, as BusyBox's does", (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'skep-supervisor-'))
+  t.after(() => rmSync(dir, { recursive: true }))
+  const pass = `kill() { [ -z "$2" ]; }; read_pid_file() { :; }; prove_sync() { echo proving; }
+    publish proven 0; publish server '1 f t 0/0 t t'
+    child=1 phase=primary login=known sync=starting epoch=2 prover=''
+    be_primary; wait`
+  const { stdout, stderr } = spawnSync('sh', ['-c', supervisorScript, 'supervisor', 'eval', pass], {
+    encoding: 'utf8',
+    env: { ...process.env, SKEP_STANDBY_DIR: dir },
+  })
+  assert.equal(stdout + stderr, 'proving\n')
 })
 
 test("the supervisor gets the command that the engine would have run, and finds the server's options", () => {
