@@ -6,7 +6,7 @@ import { Option, type CommandUnknownOpts, type OptionValues } from 'commander'
 import type { DaemonEndpoint } from '../client/connection.js'
 import { readContextHosts, type ProcessVariables } from '../client/contexts.js'
 import { DaemonClient } from '../client/daemon-client.js'
-import { chooseContext, findEndpoint, needsFlags } from '../client/endpoint.js'
+import { chooseContext, findEndpoint, hasSkepd, needsFlags } from '../client/endpoint.js'
 import { insertTargetFlags, type TargetFlags } from '../model/problems/aimed-commands.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
@@ -56,7 +56,11 @@ export function getTarget(): Target {
 
 /** Returns a client for the daemon of this command. */
 export function connect(): DaemonClient {
-  return new DaemonClient(getTarget().endpoint)
+  const { endpoint, context, variables } = getTarget()
+  const knowsSwarm = context !== undefined || Boolean(variables['DOCKER_HOST']) || hasSkepd(variables)
+  const advice =
+    'To reach a swarm, name its Docker context with --context, or set one up with `skep host add`'
+  return new DaemonClient(endpoint, knowsSwarm ? undefined : advice)
 }
 
 /** If a command has `--host`, adds `--context`, and chooses the command's daemon before it runs. */

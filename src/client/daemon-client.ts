@@ -24,13 +24,15 @@ export class DaemonClient extends DockerClient {
 
   /**
    * @param daemon `unix:///path`, `tcp://address:port` or `ssh://user@host`.
+   * @param advice is added to the error if the daemon's socket does not exist.
    * @throws {Error} for an invalid URL.
    */
-  constructor(daemon: DaemonEndpoint | string) {
+  constructor(daemon: DaemonEndpoint | string, advice?: string) {
     const endpoint = typeof daemon === 'object' ? daemon : findEndpoint({ DOCKER_HOST: daemon })
     const unreachable = (cause: NodeJS.ErrnoException) => {
       const reason = cause.code === 'ECONNRESET' ? 'the connection ended without a response' : cause.message
-      return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}`, { cause })
+      const rest = cause.code === 'ENOENT' && advice !== undefined ? `. ${advice}` : ''
+      return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}${rest}`, { cause })
     }
     super(new DaemonConnection(endpoint, unreachable))
     this.#endpoint = endpoint

@@ -283,5 +283,7 @@ function ownEngine(context: string) {
     DOCKER_TLS_VERIFY: undefined,
     DOCKER_CONTEXT: context,
   }
-  return { api: new DaemonClient(findEndpoint(variables)), environment: dockerEnvironment(variables) }
+  const advice =
+    'A deployer builds images on its own engine: start Docker on this machine, or name another context with --build-on'
+  return { api: new DaemonClient(findEndpoint(variables), advice), environment: dockerEnvironment(variables) }
 }

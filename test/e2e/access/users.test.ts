@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { finished } from 'node:stream'
 import { test } from 'node:test'
 import { WebSocket } from 'ws'
+import { createContext } from '../../../src/client/contexts.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import type { AuditResponse } from '../../../src/routes/schema/access.js'
 import { TestBrowser } from '../../lib/clients/browser.js'
@@ -220,6 +221,18 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       stdout.replace(/.*refused.*\n/g, ''),
       /login=\S+ +unix socket +change grants shop \+port=443 +ok\n.* ci +127\.0\.0\.\d +deploy stack shop +ok/,
     )
+  })
+
+  await t.test('a deployer without an engine learns why its build needs one', async () => {
+    const project = join(dir, 'unbuilt')
+    const config = { DOCKER_CONFIG: join(project, 'docker') }
+    mkdirSync(project)
+    writeFileSync(join(project, 'compose.yaml'), 'services: { web: { build: . } }')
+    writeFileSync(join(project, 'Dockerfile'), 'FROM busybox')
+    createContext('off', `unix://${project}/docker.sock`, config)
+    const args = ['deploy', 'shop', '-c', join(project, 'compose.yaml'), '--build-on', 'off']
+    const { stderr } = await skep(leader, args, { ...asCi, ...config })
+    assert.match(stderr, /ENOENT.* A deployer builds images on its own engine/)
   })
 
   await t.test("CI releases an application beside an administrator's database in a directory", async () => {

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { createContext } from '../../../src/client/contexts.js'
+import { hasSkepd } from '../../../src/client/endpoint.js'
+import { dockerSocket } from '../../../src/model/services/docker-socket.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { skepPath } from '../../lib/cluster/programs.js'
 
@@ -48,6 +50,20 @@ test('an unclear target is refused', () => {
   assert.match(run('--context staging completion bash').stderr, /unknown option '--context'/)
   assert.match(run('host add --yes new').stderr, /Cannot connect to the daemon at unix:...production/)
 })
+
+const hasLocalDaemon = hasSkepd({}) || existsSync(dockerSocket)
+
+test(
+  'a machine without a swarm learns how to get one',
+  { skip: hasLocalDaemon && 'a daemon runs here' },
+  () => {
+    assert.match(
+      run('status', { DOCKER_CONFIG: join(DOCKER_CONFIG, 'none') }).stderr,
+      /ENOENT.* --context, or set one up with `skep host add`/,
+    )
+    assert.doesNotMatch(run('status').stderr, /host add/)
+  },
+)
 
 test('a remedy leads to the swarm of the command', () => {
   assert.match(
