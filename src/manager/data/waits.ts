@@ -12,7 +12,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { isStandbyCopy } from '../policy/standby.js'
-import { describeRestoreRemedy, findReplicaService } from './copies.js'
+import { describeRestoreRemedy, findCopy, findReplicaService } from './copies.js'
 import { formatLocation } from './locations.js'
 
 export interface DataRemedy {
@@ -105,9 +105,11 @@ export function describeWait(
     }
     case 'unconfirmed': {
       const { copy, newerOn, seenOn } = wait
+      // The server that restores a swarm becomes the node that made the backup, whatever its own name is.
+      const { hostname } = findCopy(view, copy, copy.nodeId) ?? copy
       if (seenOn !== undefined)
         return [
-          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that directory now`,
+          `${volumeKey(copy)} was on ${hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that directory now`,
           {
             goal: `keep these files, which were in use at ${formatSecond(seenOn.atMs)} or later`,
             command: useCommand(view, copy, nodeArgument(view, seenOn)),
@@ -116,7 +118,7 @@ export function describeWait(
         ]
       if (newerOn === undefined)
         return [
-          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
+          `${volumeKey(copy)} was on ${hostname} before the swarm was restored, and no node has shown it since`,
           { goal: 'bring its node or its files back' },
           ...suggestRestoreOrForget(view, copy),
         ]

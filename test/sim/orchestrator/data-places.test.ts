@@ -215,6 +215,18 @@ test('a restored swarm takes no empty directory for data that never got a marker
   assert.match(world.reason(db), /no node has shown it since/)
 })
 
+test('a restored swarm names the server that had the data, and not the one in its place', async () => {
+  const { world, db, dataNode } = await database()
+  await world.scale(db, 0)
+  world.disks.set(`${dataNode} data`, { ...files, hasFiles: false })
+  await world.write((tx) => {
+    markDataUnconfirmed(tx)
+    tx.update('nodes', dataNode, { description: { ...tx.nodes.get(dataNode)?.description, Hostname: 'new' } })
+  })
+  await world.scale(db, 1)
+  assert.match(world.reason(db), new RegExp(`was on ${dataNode} before the swarm was restored`))
+})
+
 test('a host that joins again gets its tasks back, unless its directory is older', async () => {
   for (const [atMs, isBack] of [
     [100, true],
