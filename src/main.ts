@@ -17,7 +17,7 @@ import { OptionError, parseCommandLine, usage } from './daemon/options.js'
 // memory is better left to the containers. Node.js does not accept this flag in `NODE_OPTIONS`.
 setFlagsFromString('--heap-growing-percent=60')
 // A deployment calls thousands of functions a few hundred times each. By default V8 optimizes them all, which costs more
-// CPU time than it saves.
+// CPU time than it saves. Price: a flood of requests needs a few thousand more to reach its full rate.
 setFlagsFromString('--invocation-count-for-maglev=4000')
 
 const daemonName = detectDaemonName(process.argv[1])
