@@ -232,6 +232,44 @@ scene('a database waits for its drained node', databasePath, async (swarm) => {
   assert.equal(swarm.running.volume, volume)
 })
 
+const twoReplicas = { Mode: { Replicated: { Replicas: 2 } } }
+
+scene('a database gets a second replica only once its volume is scratch', databasePath, async (swarm) => {
+  const { volume } = swarm.running
+  const remedies = new RegExp(`--mount-add type=volume,source=${volume},.*skep.scratch=${databasePath}$`)
+  await assert.rejects(
+    swarm.update(() => twoReplicas),
+    remedies,
+  )
+  await swarm.update(() => ({ Mode: { Replicated: { Replicas: 0 } } }))
+  await assert.rejects(
+    swarm.update(() => twoReplicas),
+    remedies,
+  )
+  await swarm.update(() => ({ ...twoReplicas, Labels: { 'skep.scratch': databasePath } }))
+  assert.equal(swarm.tasks.filter(runsAsDesired).length, 2)
+})
+
+scene('a database that is scaled and named at once keeps its volume', databasePath, async (swarm) => {
+  const { volume, machine } = swarm.running
+  const Mounts = [{ Type: 'volume', Source: volume, Target: databasePath }]
+  await swarm.update(({ TaskTemplate: task }) => ({
+    ...twoReplicas,
+    TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } },
+  }))
+  assert.ok(machine.engine.volumes.list().some(({ name }) => name === volume))
+})
+
+scene(
+  'a cluster of databases returns to its size',
+  databasePath,
+  async (swarm) => {
+    for (const Replicas of [1, 2]) await swarm.update(() => ({ Mode: { Replicated: { Replicas } } }))
+    assert.equal(swarm.tasks.filter(runsAsDesired).length, 2)
+  },
+  twoReplicas,
+)
+
 scene('a database stays on its node in a crash loop', databasePath, async (swarm) => {
   const { volume, machine } = swarm.running
   for (let count = 0; count < 8; count++) {

@@ -37,6 +37,7 @@ import type { Tx } from '../../../store/store.js'
 import { checkServiceRoom } from '../address-room.js'
 import { admitService, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../../data/check-change.js'
+import { checkDatabaseCanScale } from '../../data/check-scale.js'
 import type { Control, Preview, WriteArgs } from '../interface.js'
 import { checkVersion, findService } from '../lookup.js'
 import { forcesUnscheduledJob, scheduleJob } from './cron.js'
@@ -151,6 +152,7 @@ export function changeService(
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
   checkDeclaredData(patch.spec ?? spec, service.spec)
+  checkDatabaseCanScale(tx, service, patch.spec ?? spec)
   if (args.rollback === 'none') checkPortsStayLimited(spec, service.spec)
   checkVersion(service, args.version)
   recordImages(tx, args.images)
