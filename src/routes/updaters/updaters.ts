@@ -187,7 +187,8 @@ export class Updaters {
   }
 
   async #readCopy(body: CreateBody, { task, imageId, settings }: Original): Promise<Replacement> {
-    const field = findChangedField(readSettings(body), settings)
+    const oldImage = await this.#api.findImage(imageId)
+    const field = findChangedField(readSettings(body), settings, readSettings(oldImage?.Config ?? {}))
     if (field !== undefined)
       throw this.#refuse(task, `the new container changes ${field}, which only the Compose file can`)
     const imageName = typeof body.Image === 'string' ? body.Image : ''

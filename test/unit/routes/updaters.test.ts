@@ -66,30 +66,60 @@ test("a deployer's image never stands in for a tag", async () => {
   assert.equal(await setUp(imageOfDay('host', 4), { 'skep.confined': 'true' }).resolve(), 'host')
 })
 
-test('a copy may leave values out, but may not add or change any', () => {
-  const mount = { Type: 'volume', Source: 'data', Target: '/data' }
-  const original = { Env: ['A=1', 'PATH=/bin'], Cmd: ['a', 'b'], HostConfig: { Mounts: [mount] } }
-  const compare = (copy: CreateBody) => findChangedField(readSettings(copy), readSettings(original))
+const mount = { Type: 'volume', Source: 'data', Target: '/data' }
+const oldImage = { Env: ['PATH=/bin'], Labels: { vendor: 'a' }, Cmd: ['a', 'b'], User: 'app' }
+const original = {
+  ...oldImage,
+  Env: ['A=1', 'PATH=/bin'],
+  Labels: { vendor: 'a', public: 'true' },
+  Entrypoint: ['init'],
+  WorkingDir: '/srv',
+  Hostname: 'web',
+  HostConfig: {
+    Mounts: [{ ...mount, VolumeOptions: { Subpath: 'a' } }],
+    PortBindings: { '80/tcp': [{ HostPort: '80' }], '81/tcp': [{ HostPort: '81' }] },
+    Privileged: true,
+    CapAdd: ['CAP_NET_ADMIN'],
+    Dns: ['10.2.0.1'],
+  },
+}
+
+function compare({ HostConfig, ...config }: CreateBody) {
+  const copy = { ...original, ...config, HostConfig: { ...original.HostConfig, ...HostConfig } }
+  return findChangedField(readSettings(copy), readSettings(original), readSettings(oldImage))
+}
+
+test("a copy may leave out its image's values, and respell others", () => {
   const fromGo = {
     Env: ['A=1'],
+    Labels: { public: 'true', 'com.centurylinklabs.watchtower.scope': 'a' },
     Cmd: null,
     User: '',
-    HostConfig: { Mounts: [{ ...mount, ReadOnly: false }] },
+    Hostname: '',
+    HostConfig: { Mounts: [{ ...mount, ReadOnly: false }], CapAdd: ['net_admin'], CapDrop: null },
   }
-  assert.equal(compare({ ...fromGo, Labels: { 'com.centurylinklabs.watchtower.scope': 'a' } }), undefined)
-  assert.equal(compare({ Env: ['A=2'] }), 'Env')
-  assert.equal(compare({ Cmd: ['b', 'a'] }), 'Cmd')
-  assert.equal(compare({ Labels: { a: 'b' } }), 'Labels')
-  assert.equal(compare({ HostConfig: { Mounts: [{ ...mount, Source: 'other' }] } }), 'HostConfig.Mounts')
+  assert.equal(compare(fromGo), undefined)
 })
 
-test('a copy may respell a capability, but may not change how its container is confined', () => {
-  const original = readSettings({ HostConfig: { CapAdd: ['CAP_NET_ADMIN'], Dns: ['10.2.0.1'] } })
-  const compare = (HostConfig: NonNullable<CreateBody['HostConfig']>) =>
-    findChangedField(readSettings({ HostConfig }), original)
-  assert.equal(compare({ CapAdd: ['net_admin'], CapDrop: null, Dns: ['10.2.0.1'] }), undefined)
-  assert.equal(compare({ CapAdd: ['SYS_ADMIN'] }), 'HostConfig.CapAdd')
-  assert.equal(compare({ CapDrop: ['ALL'] }), 'HostConfig.CapDrop')
-  assert.equal(compare({ ReadonlyRootfs: true }), 'HostConfig.ReadonlyRootfs')
-  assert.equal(compare({ Dns: ['10.2.0.2'] }), 'HostConfig.Dns')
+test('a copy may not add or change a value', () => {
+  assert.equal(compare({ Env: ['A=2'] }), 'Env')
+  assert.equal(compare({ Cmd: ['b', 'a'] }), 'Cmd')
+  assert.equal(compare({ Labels: { ...original.Labels, a: 'b' } }), 'Labels')
+  assert.equal(compare({ HostConfig: { Mounts: [{ ...mount, Source: 'other' }] } }), 'HostConfig.Mounts')
+  assert.equal(compare({ HostConfig: { CapAdd: ['SYS_ADMIN'] } }), 'HostConfig.CapAdd')
+  assert.equal(compare({ HostConfig: { CapDrop: ['ALL'] } }), 'HostConfig.CapDrop')
+  assert.equal(compare({ HostConfig: { ReadonlyRootfs: true } }), 'HostConfig.ReadonlyRootfs')
+  assert.equal(compare({ HostConfig: { Dns: ['10.2.0.2'] } }), 'HostConfig.Dns')
+})
+
+test('a copy may not drop a value of its service, which the update would keep', () => {
+  assert.equal(compare({ Env: ['PATH=/bin'] }), 'Env')
+  assert.equal(compare({ Labels: { vendor: 'a' } }), 'Labels')
+  assert.equal(compare({ Entrypoint: null }), 'Entrypoint')
+  assert.equal(compare({ WorkingDir: '' }), 'WorkingDir')
+  assert.equal(compare({ HostConfig: { Mounts: [] } }), 'HostConfig.Mounts')
+  assert.equal(compare({ HostConfig: { Privileged: false } }), 'HostConfig.Privileged')
+  assert.equal(compare({ HostConfig: { CapAdd: null } }), 'HostConfig.CapAdd')
+  const PortBindings = { '80/tcp': [{ HostPort: '80' }] }
+  assert.equal(compare({ HostConfig: { PortBindings } }), 'HostConfig.PortBindings')
 })
