@@ -53,6 +53,8 @@ export interface AddInput {
   readonly dataPort: number
   /** The UDP port of encrypted traffic. Undefined if there is no swarm yet. */
   readonly tunnelPort: number | undefined
+  /** The TCP port on which the managers accept users, if they do. */
+  readonly userPort: number | undefined
   /** Whether the swarm encrypts all traffic. Undefined if there is no swarm yet. */
   readonly isEncrypted: boolean | undefined
   /** Whether the swarm has `skep.witness`. */
@@ -136,6 +138,10 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const installs = steps.filter(({ kind }) => kind === 'docker' || kind === 'wireguard' || kind === 'skep')
   const changed = hosts.filter((host) => installs.some(({ destination }) => destination === host.destination))
   const notes = [...listUntestedNotes(changed), ...listNotes(situation, managers + promoted.length)]
+  if (input.userPort !== undefined && promoted.length > 0)
+    notes.push(
+      `Your colleagues connect to any manager, so open ${input.userPort}/tcp for them on the new ones too.`,
+    )
   return { steps, notes, obstacles }
 }
 

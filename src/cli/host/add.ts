@@ -2,6 +2,7 @@ import { Type } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { createContext } from '../../client/contexts.js'
 import { defaultDataPathPort } from '../../model/cluster/cluster-defaults.js'
+import { readValidLabel } from '../../model/labels/index.js'
 import { wantsBucketWitness } from '../../model/cluster/bucket-witness.js'
 import { fallbackTunnelPort } from '../../model/networks/tunnel-port.js'
 import { errorText, hasCode } from '../../model/errors.js'
@@ -33,7 +34,14 @@ import {
 type AddOptions = PlanOptions &
   Omit<
     AddInput,
-    'hosts' | 'nodes' | 'dataPort' | 'tunnelPort' | 'isEncrypted' | 'hasBucketWitness' | 'rebuild'
+    | 'hosts'
+    | 'nodes'
+    | 'dataPort'
+    | 'tunnelPort'
+    | 'userPort'
+    | 'isEncrypted'
+    | 'hasBucketWitness'
+    | 'rebuild'
   > & {
     /**
      * For `--restore`: where the backups of the lost swarm are, and the Docker context that will reach the rebuilt one.
@@ -157,6 +165,7 @@ export class HostAdder {
       nodes,
       dataPort,
       tunnelPort: status && (status.tunnel?.port ?? fallbackTunnelPort),
+      userPort: readValidLabel(swarm?.Spec.Labels, 'skep.access.listen')?.port,
       isEncrypted: status && status.encryption !== 'off',
       hasBucketWitness: wantsBucketWitness(swarm && { spec: swarm.Spec }),
     }

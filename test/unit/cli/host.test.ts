@@ -45,6 +45,7 @@ describe('the plan of skep host add', () => {
       packages,
       dataPort: 4789,
       tunnelPort: nodes.length === 0 ? undefined : 7946,
+      userPort: undefined,
       isEncrypted: nodes.length === 0 ? undefined : true,
       hasBucketWitness: false,
       encrypt: true,
@@ -68,6 +69,12 @@ describe('the plan of skep host add', () => {
     assert.match(text, /skep_1\.1\.0_amd64[^]*swarm at 203\.0\.113\.1\n[^]*of host-1 as 10\.0\.0\.2\n/)
     assert.doesNotMatch(text, /node promote/)
     assert.equal(obstacles, '')
+  })
+
+  test("new managers need the users' port open, and workers do not", () => {
+    const hosts = [host(2), host(3)]
+    assert.match(plan(hosts, [leader], { userPort: 2376 }).text, /open 2376\/tcp/)
+    assert.doesNotMatch(plan(hosts, [leader], { userPort: 2376, onlyWorkers: true }).text, /2376/)
   })
 
   const rebuild = { source: { url: '/backups', key: '', credentials: '' }, context: 'skep' }
