@@ -9,6 +9,7 @@ import { usesLocalImage } from '../../../model/images/local-images.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
+import { hasStandby } from '../../../model/services/standby.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
@@ -95,7 +96,7 @@ export function applyServices(
     const written = findService(tx, name)
     if (originals !== undefined) recordOriginals(tx, written, originals)
     const isFromElsewhere = originals === undefined && rollbackTo === undefined
-    const note = isFromElsewhere ? describeKeptOriginals(tx, written) : service.note
+    const note = service.note ?? (isFromElsewhere ? describeKeptOriginals(tx, written) : undefined)
     return note === undefined ? change : { ...change, note }
   }
 
@@ -180,6 +181,9 @@ function planService(tx: Tx, args: WriteArgs<'deployStack'>, sent: ServiceSpec):
   }
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
   const planned = { name: spec.Name, existing, spec }
+  // Nobody expects a label to interrupt a database.
+  if (hasStandby(spec.Labels) !== hasStandby(existing?.spec.Labels) && replacesTasks(tx, planned))
+    return { ...planned, note: 'restarts its database once' }
   const mountsOtherFiles =
     existing !== undefined && changesOriginals(tx, existing, spec, args.stack.originals)
   if (mountsOtherFiles && !replacesAllTasks(tx, planned))

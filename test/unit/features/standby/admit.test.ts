@@ -4,8 +4,9 @@ import { buildEndpointRow } from '../../../../src/manager/dispatcher/networks/ro
 import { awaitsStandby, explainUnprotected } from '../../../../src/manager/policy/standby.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { aNode } from '../../../lib/fakes/builders.js'
+import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { aDatabase, aReplica, createPair, createSwarm, Labels } from './pair.js'
 
 test('the label refuses a service that could not have a standby', async () => {
@@ -36,6 +37,28 @@ test('the label adds a replica, and an update keeps the major version', async ()
     /19 cannot follow 18/,
   )
   await fixture.update(service, aDatabase({}, { Image: 'postgres:18.6' }))
+})
+
+test('the plan says that the label restarts a database', async () => {
+  const fixture = await createSwarm()
+  async function deploy(labels: object) {
+    const services = [aDatabase({ Labels: { [stackLabel]: 'shop', ...labels } })]
+    const stack = { networks: [], configs: [], secrets: [], services, dependencies: [] }
+    const { changes } = await fixture.control.deployStack({
+      name: 'shop',
+      stack,
+      prune: false,
+      dryRun: false,
+    })
+    return changes.find(({ name }) => name === 'db')?.note
+  }
+  assert.equal(await deploy({}), undefined)
+  const { id, spec } = fixture.store.view.services.list()[0] ?? assert.fail()
+  const serviceAnnotations = { name: 'db', labels: spec.Labels ?? {} }
+  const task = aReplica(id, 1, { spec: spec.TaskTemplate ?? {}, serviceAnnotations })
+  await fixture.write((tx) => tx.create('tasks', newObject(task)))
+  assert.equal(await deploy({ other: 'label' }), undefined)
+  assert.equal(await deploy(Labels), 'restarts its database once')
 })
 
 test("removing the label ends the standby's replica, and keeps the primary's data", async () => {
