@@ -43,7 +43,7 @@ const watchtowerPrefix = 'com.centurylinklabs.watchtower.'
 /** The values of the compared fields, by their names. */
 export type Settings = ReadonlyMap<string, unknown>
 
-export function readSettings(body: CreateBody): Settings {
+export function readSettings(body: Pick<CreateBody, (typeof configFields)[number] | 'HostConfig'>): Settings {
   const labels = Object.entries(body.Labels ?? {}).filter(([key]) => !key.startsWith(watchtowerPrefix))
   const config = { ...body, Labels: Object.fromEntries(labels) }
   return new Map<string, unknown>([

@@ -28,7 +28,7 @@ import { EngineApi } from '../engine/api.js'
 import type { ContainerCache } from '../engine/container-cache.js'
 import { boundPath, followPath, withExactFile } from '../engine/host-paths.js'
 import type { HostEngine } from '../engine/index.js'
-import type { ContainerSummary, EngineVolume } from '../../client/responses.js'
+import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, toVolumeUsers, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
 import { fingerprintFiles } from './fingerprint.js'
 import { readMarker, writeMarker, type StoredMarker } from './marker-attribute.js'
@@ -112,18 +112,7 @@ export class DataInspector {
     inspected: readonly InspectedData[],
     hasEnded: (taskId: string) => boolean,
   ): Promise<readonly InspectedData[]> {
-    const cached = await this.#addWriters(names, inspected, await this.#containers.list(), hasEnded)
-    if (cached.every(({ writer }) => writer === undefined)) return cached
-    // The cache may not know yet that the writer has exited.
-    return this.#addWriters(names, inspected, await this.#containers.reload(), hasEnded)
-  }
-
-  async #addWriters(
-    names: readonly VolumeName[],
-    inspected: readonly InspectedData[],
-    containers: readonly ContainerSummary[],
-    hasEnded: (taskId: string) => boolean,
-  ): Promise<readonly InspectedData[]> {
+    const containers = await this.#containers.list()
     const others = toVolumeUsers(containers).filter(({ isRunning, nodeId, taskId }) => {
       if (!isRunning) return false
       if (nodeId !== this.#nodeId) return true
@@ -133,7 +122,8 @@ export class DataInspector {
     const mountInfo = needsMountInfo ? await readMountInfo() : undefined
     const updated: InspectedData[] = []
     for (const [at, { writer: _writer, writers: _writers, ...data }] of inspected.entries()) {
-      const writers = await findWriters(others, names[at]?.source ?? '', data, mountInfo)
+      const listed = await findWriters(others, names[at]?.source ?? '', data, mountInfo)
+      const writers = (await this.#volumes.filterRunning(listed)).map(({ name }) => name)
       const [writer] = writers
       updated.push(writer === undefined ? data : { ...data, writer, writers })
     }
@@ -383,13 +373,13 @@ function ifVisible<T>(call: Promise<T>): Promise<T | undefined> {
   return call.catch(ignoring('ENOENT', 'ENOTDIR', 'EACCES'))
 }
 
-/** Names the containers that write to the volume or path `source`, under this name or another. */
+/** Returns the containers that write to the volume or path `source`, under this name or another. */
 async function findWriters(
   containers: readonly VolumeUser[],
   source: string,
   { isLocal, directory }: InspectedData,
   mountInfo = '',
-): Promise<readonly string[]> {
+): Promise<readonly VolumeUser[]> {
   if (!isLocal) return []
   const isSameDirectory = async (path: string) => {
     if (directory === undefined || !path.startsWith('/')) return false
@@ -401,11 +391,11 @@ async function findWriters(
     // directories such as `/srv` are exempt, because file managers mount them.
     return dirname(other) === directory && dirname(directory) !== '/'
   }
-  const names = new Set<string>()
-  for (const { name, writable } of containers) {
-    for (const other of writable) {
-      if (other === source || (await isSameDirectory(other))) names.add(name)
+  const writers = new Set<VolumeUser>()
+  for (const container of containers) {
+    for (const other of container.writable) {
+      if (other === source || (await isSameDirectory(other))) writers.add(container)
     }
   }
-  return [...names]
+  return [...writers]
 }

@@ -26,8 +26,8 @@ interface Snapshot {
  * the containers for which the engine has sent an event.
  *
  * dockerd sends `start` after its list shows the container as running, but may send `die` before its list shows the
- * exit. So a container that is listed as stopped really is. One that is listed as running may have exited, so call
- * `reload` before acting on it.
+ * exit. So a container that is listed as stopped really is. One that is listed as running may have exited, so
+ * inspect it before acting on it.
  */
 export class ContainerCache {
   readonly #env: Env
@@ -47,21 +47,12 @@ export class ContainerCache {
 
   /** Lists running and stopped containers. Their health and networks may be out of date. @throws like `EngineApi`. */
   list(): Promise<readonly ContainerSummary[]> {
-    return this.#read((snapshot) => this.#readChanges(snapshot))
-  }
-
-  /** Like `list`, but reads all containers from the engine. */
-  reload(): Promise<readonly ContainerSummary[]> {
-    return this.#read((snapshot) => this.#readAll(snapshot))
-  }
-
-  #read(update: (snapshot: Snapshot) => Promise<void>): Promise<readonly ContainerSummary[]> {
     // Podman can be configured to send no events.
     if (this.#api.engine.kind === 'podman' || this.#closed.aborted) return this.#api.listContainers()
     return this.#reads.run(async () => {
       let snapshot = this.#snapshot
       if (snapshot === undefined) snapshot = await this.#takeSnapshot()
-      else await update(snapshot)
+      else await this.#readChanges(snapshot)
       return [...snapshot.containers.values()]
     })
   }

@@ -15,11 +15,13 @@ import type { HostEngine } from '../../engine/index.js'
 
 /** A container, with the volumes and host paths that it mounts. */
 export interface VolumeUser {
+  readonly id: string
   readonly name: string
   /** Undefined for a standalone container. */
   readonly taskId: string | undefined
   /** The swarm node that created the container, if it is a task's. */
   readonly nodeId: string | undefined
+  /** As the engine lists it. Confirm it with `filterRunning` before anything waits for the container. */
   readonly isRunning: boolean
   readonly volumes: readonly string[]
   /** The names and host paths of its writable mounts. */
@@ -57,6 +59,7 @@ const toVolumeUser = memoize((container: ContainerSummary): VolumeUser => {
   // Each name starts with a slash. A container that is linked to another one also has names such as `/web/db`.
   const names = container.Names?.map((name) => name.slice(1))
   return {
+    id: container.Id,
     name: names?.find((name) => !name.includes('/')) ?? container.Id,
     taskId: container.Labels?.['com.docker.swarm.task.id'],
     nodeId: container.Labels?.['com.docker.swarm.node.id'],
@@ -132,6 +135,15 @@ export class EngineVolumes {
 
   async users(): Promise<readonly VolumeUser[]> {
     return toVolumeUsers(await this.#api.listContainers())
+  }
+
+  /**
+   * Returns the containers that really run. If dockerd cannot save an exit on a full disk, it lists that container as
+   * running for good, and only an inspection is right. Behaviour: moby container/container.go, CheckpointTo.
+   */
+  async filterRunning(users: readonly VolumeUser[]): Promise<readonly VolumeUser[]> {
+    const inspected = await Promise.all(users.map(({ id }) => this.#api.findContainer(id)))
+    return users.filter((_, at) => !stoppedStates.has(inspected[at]?.State.Status ?? 'dead'))
   }
 
   /**

@@ -288,11 +288,12 @@ export class NodeVolumes {
 
   async #requireUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
     const containers = await this.#volumes.users()
-    const users = containers.filter(({ isRunning, taskId, volumes, writable }) => {
+    const listed = containers.filter(({ isRunning, taskId, volumes, writable }) => {
       if (!isRunning) return false
       if (exceptByTasks && taskId !== undefined) return false
       return [...volumes, ...writable].some((used) => used === name || isBelow(used, name))
     })
+    const users = await this.#volumes.filterRunning(listed)
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
     // If only tasks use the volume, the error is temporary, because the agent is about to stop them. A standalone

@@ -16,9 +16,12 @@ import { FakeEngine } from '../../routes/fake-backend.js'
 function setUp(t: TestContext) {
   const directory = mkdtempSync('/var/tmp/skep-mounts-')
   t.after(() => rmSync(directory, { recursive: true }))
-  const engine = { Volumes: [] as object[], containers: [] as object[] }
+  const engine = { Volumes: [] as object[], containers: [] as object[], Status: 'running' }
   const call = ({ path }: { readonly path: string }) => {
-    const body = Buffer.from(JSON.stringify(path.startsWith('/volumes') ? engine : engine.containers))
+    const State = { Status: engine.Status, Running: true, Pid: 0, ExitCode: 0, Error: '', StartedAt: '' }
+    const inspected = { Id: '1', State, Config: { Image: 'app', Tty: false }, NetworkSettings: {} }
+    const containers = path.startsWith('/containers/json') ? engine.containers : inspected
+    const body = Buffer.from(JSON.stringify(path.startsWith('/volumes') ? engine : containers))
     return Promise.resolve({ status: 200, headers: {}, body })
   }
   const env = new SimulatedEnv()
@@ -194,6 +197,9 @@ test('a running container counts as a writer under any name of the directory, un
   for (const State of ['exited', 'removing']) assert.equal(await writerWith(volume, { State }), '-,-')
   assert.equal(await writerWith({ ...volume, RW: false }), '-,-')
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
+  // After an exit on a full disk, dockerd's list still says "running".
+  engine.Status = 'exited'
+  assert.equal(await writerWith(volume, ofNode('thisnode', 'ended')), '-,-')
 })
 
 test('a link that replaces an inspected directory leads the marker nowhere', async (t) => {

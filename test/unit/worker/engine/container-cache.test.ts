@@ -75,12 +75,9 @@ test('all containers are read again when events may be lost', async () => {
   }
 })
 
-test('a reload sees a change without an event, and so does each listing of Podman', async () => {
-  for (const kind of ['docker', 'podman'] as const) {
-    const { engine, cache, list } = setUp(kind)
-    await list()
-    engine.states.delete('a')
-    if (kind === 'docker') await cache.reload()
-    assert.deepEqual(await list(), ['b running'], kind)
-  }
+test('each listing of Podman sees a change without an event', async () => {
+  const { engine, list } = setUp('podman')
+  await list()
+  engine.states.delete('a')
+  assert.deepEqual(await list(), ['b running'])
 })

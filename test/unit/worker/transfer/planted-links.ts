@@ -18,6 +18,7 @@ export function plantLinks(t: TestContext) {
   }
   for (const [path, target] of Object.entries(links)) symlinkSync(target, at(path))
   const web = {
+    id: '1',
     name: 'web',
     taskId: 't',
     nodeId: 'n',
