@@ -1,5 +1,15 @@
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, lstatSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  renameSync,
+  rmSync,
+} from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { join, resolve } from 'node:path'
 
@@ -32,7 +42,7 @@ export function toolCaches(): NodeJS.ProcessEnv {
 }
 
 /**
- * Returns the path of a cached file, and builds the file if it is missing. Several processes may do this at once.
+ * Returns the path of a cached file, and builds the file if it is missing. Other processes wait for that build.
  * @param inputs everything that the content depends on. Other inputs give another file.
  * @param build gets an empty directory to work in, and returns the path of its result there.
  */
@@ -44,15 +54,15 @@ export function cachedFile(
   const key = createHash('sha256').update(JSON.stringify(inputs)).digest('hex').slice(0, 12)
   const path = join(cacheDirectory(), `${key}-${name}`)
   if (existsSync(path)) return path
+  const lock = openSync(`${path}.lock`, 'w')
   const scratch = mkdtempSync(`${path}.`)
   try {
-    renameSync(build(scratch), path)
+    // The lock belongs to the open file, so it outlasts `flock`.
+    execFileSync('flock', ['0'], { stdio: [lock, 'ignore', 'inherit'] })
+    if (!existsSync(path)) renameSync(build(scratch), path)
     return path
-  } catch (error) {
-    // A rename does not replace the directory that another process has built meanwhile.
-    if ((error as NodeJS.ErrnoException).code === 'ENOTEMPTY' && existsSync(path)) return path
-    throw error
   } finally {
+    closeSync(lock)
     rmSync(scratch, { recursive: true })
   }
 }
