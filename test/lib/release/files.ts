@@ -19,6 +19,7 @@ export const fixedSeedFiles: readonly string[] = [
 
   'e2e/access/login.soak.test.ts',
   'e2e/access/users-engines.soak.test.ts',
+  'e2e/agent/faults-engine.soak.test.ts',
   'e2e/agent/full-disk.soak.test.ts',
   'e2e/agent/restarts.soak.test.ts',
   'e2e/agent/secrets.soak.test.ts',
@@ -36,6 +37,8 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/cluster/kill.test.ts',
   'e2e/cluster/linearizability/linearizability.soak.test.ts',
   'e2e/cluster/upgrade-from-development.soak.test.ts',
+  'e2e/dashboard/live.soak.test.ts',
+  'e2e/dashboard/states.soak.test.ts',
   'e2e/data/anonymous-volumes.soak.test.ts',
   'e2e/data/container-restart.soak.test.ts',
   'e2e/data/volume-move.soak.test.ts',
@@ -52,10 +55,13 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/https/strangers.soak.test.ts',
   'e2e/images/local-images.soak.test.ts',
   'e2e/images/power-loss.soak.test.ts',
+  'e2e/network/doctor-faults.soak.test.ts',
   'e2e/network/faults.soak.test.ts',
   'e2e/network/firewalls/skep-firewalls.soak.test.ts',
   'e2e/network/isolation/engines.soak.test.ts',
+  'e2e/orchestrator/problems.soak.test.ts',
   'e2e/standby/life.soak.test.ts',
+  'sim/cluster/failover.soak.test.ts',
   'sim/cluster/past-faults.soak.test.ts',
 ]
 
