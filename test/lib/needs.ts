@@ -9,6 +9,7 @@ import { online } from './runner/sandbox.js'
  * A requirement of a test. `engine`: a private dockerd; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
  * docker CLI; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
+ * `own-engine`: only the machine's own dockerd, without the current one;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
  * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
@@ -19,6 +20,7 @@ import { online } from './runner/sandbox.js'
  */
 export type Need =
   | 'engine'
+  | 'own-engine'
   | 'current-tools'
   | 'netns'
   | 'nftables'
@@ -137,13 +139,13 @@ function lacking(need: Need): string | undefined {
       })
       return tried.status === 0 ? undefined : `packet filters (${tried.stderr.trim()})`
     }
-    case 'engine':
+    case 'own-engine':
       return (
         lacking('netns') ??
-        without('dockerd', 'containerd', 'docker-init', 'busybox', 'setpriv', 'mount', 'tar') ??
-        without('apt-get', 'dpkg-deb', 'flock') ??
-        failureOf(currentDockerUsr)
+        without('dockerd', 'containerd', 'docker-init', 'busybox', 'setpriv', 'mount', 'tar')
       )
+    case 'engine':
+      return lacking('own-engine') ?? without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(currentDockerUsr)
     case 'current-tools':
       return without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(() => networkTools('sid'))
     case 'podman':

@@ -27,9 +27,12 @@ for directory in /volume /bind; do echo "$NODE" >>$directory/writers-\${director
 exec httpd -f -h /volume
 `
 
-test('a service with its data on an NFS server', { skip: needs('engine', 'nftables', 'nfs') }, async (t) => {
+// The emulated machine has only its own engine.
+const skip = needs('own-engine', 'nftables', 'nfs')
+
+test('a service with its data on an NFS server', { skip }, async (t) => {
   const exported = mkdtempSync(join(tmpdir(), 'skep-nfs-'))
-  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  const hosts = await Hosts.create([{ engine: 'docker-20' }, { engine: 'docker-20' }])
   const started: { cluster?: TestCluster } = {}
   t.after(async () => {
     for (const { skepd } of started.cluster?.nodes ?? []) t.diagnostic(skepd.log().slice(-3000))

@@ -67,7 +67,6 @@ function machineFiles(): string {
   const natives = lock.match(/node_modules\/(koffi|better-sqlite3)": \{\s+"version": "[^"]+/g) ?? []
   return cachedFile('arm64-machine', [...inputs, ...natives], (scratch) => {
     const directory = join(scratch, 'machine')
-    // All downloads go into `scratch`, because two tests may build the machine at once.
     const root = unpackDebian(join(basename(scratch), 'debian'), {
       suite: 'trixie',
       architecture: 'arm64',
