@@ -6,7 +6,7 @@ import { needs } from '../../lib/needs.js'
 
 const skip = needs('cli', 'engine', 'nftables')
 const create = 'service create -d --no-resolve-image --network app --stop-signal KILL'
-const published = [8080, 8081]
+const published = [8080, 8081, 8082]
 
 test('containers end while skepd is away', { skip, concurrency: true }, async (t) => {
   const runs = [imageStores.classic, imageStores.containerd].map((options) =>
@@ -15,8 +15,8 @@ test('containers end while skepd is away', { skip, concurrency: true }, async (t
       t.after(() => lab.stop())
       const [host, { skepd }] = [lab.hosts.host(1), lab.cluster.node(1)]
       const { outside } = lab.hosts
-      const routes = () => host.exec('ip', '-n', 'sk-gateway', 'route')
-      const addresses = async () => new Set((await routes()).match(/^\S+(?= dev skg)/gm))
+      const addressOf = async (id: string) =>
+        /inet (172\.[\d.]+)/.exec(await host.shellIn(id, 'ip -o addr'))?.[1] ?? assert.fail('no address')
       /** Connects from the same port each time, and returns the response. */
       const retry = (port: number) =>
         outside.exec(
@@ -29,9 +29,10 @@ test('containers end while skepd is away', { skip, concurrency: true }, async (t
       const once = `${create} --restart-condition none`
       await lab.on(1, `${once} --name mesh -p 8080:80 whoami`)
       await lab.on(1, `${once} --name direct -p mode=host,published=8081,target=80 whoami`)
+      const plain = (await lab.on(1, 'run -d --network app -p 8082:80 whoami')).trim()
       for (const port of published) await eventually(`port ${port}`, () => outside.ask(host.address, port))
-      const former = await addresses()
-      await lab.on(1, 'run -d --network app -p 8082:80 whoami')
+      // Tasks get random addresses on the host, but the engine gives other containers the lowest that is free.
+      const address = await addressOf(plain)
 
       await skepd.kill()
       const ids = (await host.docker.ok('ps -q')).trim().split('\n').join(' ')
@@ -42,21 +43,18 @@ test('containers end while skepd is away', { skip, concurrency: true }, async (t
       )
       // The engine tries to tell its network plugin for minutes, and then frees the addresses anyway.
       await eventually('the engine to give up', async () => (await host.docker.ok('ps -q')) === '')
-      assert.deepEqual(await Promise.all(published.map(retry)), ['', ''])
+      assert.deepEqual(await Promise.all(published.map(retry)), ['', '', ''])
       await skepd.restart()
 
       await t.test('a client that retries does not reach the next container at the address', async () => {
         await eventually('a leader', () => lab.on(1, 'node ls'))
-        await lab.on(1, `${create} --name private --replicas 2 --hostname private whoami`)
-        await eventually('the tasks', async () => (await host.containersOf('private')).length === 2)
-        const shown = (await host.containersOf('private')).map((id) => host.shellIn(id, 'ip -o addr'))
-        const own = (await Promise.all(shown)).join()
-        for (const address of former) assert.ok(own.includes(` ${address}/`), `${address} in ${own}`)
-        assert.deepEqual(await Promise.all(published.map(retry)), ['', ''])
+        const next = await lab.on(1, 'run -d --network app --hostname private whoami')
+        assert.equal(await addressOf(next.trim()), address)
+        assert.deepEqual(await Promise.all(published.map(retry)), ['', '', ''])
       })
 
       await t.test('control: one such entry lets the client in', async () => {
-        const [client, [address]] = ['10.201.0.254', former]
+        const client = '10.201.0.254'
         const entry = `-t 60 -p tcp --state SYN_SENT -s ${client} --sport 28089`
         await host.exec(
           'sh',
