@@ -116,11 +116,11 @@ suite('backups of odd data, and through routine work', { skip }, () => {
     assert.equal(await lab.inTask('db', 'cat /d/file'), 'first')
   })
 
-  test("a stack's first backups run side by side, and one that dumps holds up no other", async () => {
-    const flags = '-l com.docker.stack.namespace=shop -l skep.backup.mode=live'
-    const dump = "-l skep.backup.paths=all -l 'skep.backup.before=until [ -e /d/go ]; do sleep 1; done'"
+  test("a stack's first dumps run side by side, and a slow one holds up no other", async () => {
+    const flags = '-l com.docker.stack.namespace=shop -l skep.backup.mode=live -l skep.backup.paths=all'
+    const dump = "-l 'skep.backup.before=until [ -e /d/go ]; do sleep 1; done'"
     await create('shop_slow', 1, `${flags} --mount src=dumps,dst=/d ${dump}`)
-    await create('shop_db', 2, `${flags} --mount src=orders,dst=/d`)
+    await create('shop_db', 2, `${flags} --mount src=orders,dst=/d -l skep.backup.before=true`)
     const both = lab.run('skep backup now shop')
     await eventually('the quick backup', async () =>
       /^shop_db.1 .* ok$/m.test(await lab.run('skep backup ls')),
