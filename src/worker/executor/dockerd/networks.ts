@@ -334,7 +334,10 @@ export class EngineNetworks implements Attacher {
    * use cannot be removed, so there is then no need to ask the engine whether they still exist.
    */
   #areOccupied(networks: readonly NeededNetwork[]): boolean {
-    const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
+    // If a container has ended while skepd was away, its endpoint can outlast its network.
+    const open = new Set([gatewayNetworkId, ...(this.#dataPath?.networks() ?? []).map(({ id }) => id)])
+    const attached = this.#dataPath?.endpoints().map(({ networkId }) => networkId)
+    const occupied = new Set(attached?.filter((id) => open.has(id)))
     // Most tasks have no interface in that network. The engine tells its driver of a removal.
     const isGatewayKept = occupied.size > 0 && this.#dataPath?.gatewayRemovals === this.#listedAfterRemovals
     return (

@@ -216,6 +216,7 @@ describe('networks of the swarm on an engine', () => {
     const occupy = (networkId: string) =>
       dataPath.attach({ id: networkId, networkId, sandbox: '', device: '', mac: '', addresses: [] })
     assert.equal(await listsForTask(), 1, 'someone may have pruned the network')
+    await dataPath.openNetwork({ ...dualStackNetwork, id: 'netweb' })
     await occupy('netweb')
     assert.equal(await listsForTask(), 0)
 
@@ -224,6 +225,9 @@ describe('networks of the swarm on an engine', () => {
     await occupy(gatewayNetworkId)
     dataPath.noteGatewayRemoval()
     assert.equal(await listsForTask(), 0)
+
+    await dataPath.closeNetwork('netweb')
+    assert.equal(await listsForTask(), 1, 'an endpoint has outlasted its container, and its network')
   })
 
   it('leave the data path if the engine has removed them while skepd was away', async () => {
