@@ -43,6 +43,6 @@ test("a project's network has room", { skip: needs('cli') }, async (t) => {
       ])
       await deploy({ name: 'many', services: Object.fromEntries(services) })
     }
-    assert.match(await node.docker.ok('network inspect many_default'), /"10\.0\.16\.0\/20"/)
+    assert.match(await node.docker.ok('network inspect many_default'), /"10\.48\.0\.0\/20"/)
   })
 })
