@@ -24,6 +24,8 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
         '-ec',
         `mkdir ${host.dir}/srv; mount --bind ${host.dir}/srv /srv; cd /srv; mkdir logs 1 2`,
       )
+      // The engine has mounts of its own, from the time of its start.
+      await host.restartEngine()
       const id = (await host.docker.ok('create busybox true')).trim()
       await host.docker.ok(`commit --change VOLUME\t/tmp/cache ${id} with-volume`)
       await host.docker.ok(`rm ${id}`)
