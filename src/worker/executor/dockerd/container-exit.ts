@@ -150,7 +150,9 @@ export class ContainerExit {
   async #wasStopped({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     const { env, api, events } = this.#container.host
     if (events.wasSignalled(Id)) return true
-    if (this.#container.watch.sawEnd) return false
+    // Podman sends no event `stop` if its clean-up sees the exit first. A server does not end by itself.
+    if (this.#container.watch.sawEnd)
+      return api.engine.kind === 'podman' && this.#container.hasServed && this.#mayBeServer()
     if (api.engine.kind === 'docker') {
       const actions = await api.pastActions(Id, env.nowMs(), signal)
       if (actions.has('kill') || actions.has('stop')) return true
@@ -158,6 +160,10 @@ export class ContainerExit {
     }
     // The engine does not know. Guess that a container with ports is a server and was stopped, so that a database never
     // counts as completed. The price is that a one-off script in such an image runs again.
+    return this.#mayBeServer()
+  }
+
+  #mayBeServer(): boolean {
     const { spec, jobIteration } = this.#container.task
     return spec.RestartPolicy === undefined && jobIteration === undefined && !this.#container.namesNoPort()
   }

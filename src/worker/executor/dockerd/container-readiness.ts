@@ -67,6 +67,7 @@ export class ContainerReadiness {
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
       networks.afterStart?.(this.#container.task),
     ])
+    this.#container.hasServed ||= isHealthy || (open?.size ?? 0) > 0
     const main = dialled.filter(isTcp).find(({ port }) => open?.has(port))
     this.#mainPort = main === undefined ? undefined : parsePortNumber(main.port)
     return open !== undefined

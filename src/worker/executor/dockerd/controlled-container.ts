@@ -57,6 +57,8 @@ export class ControlledContainer {
   outcome: ContainerInspect | undefined
   /** The container's ID, from its creation by this controller until the first attempt to start or stop it. */
   unstartedId: string | undefined
+  /** Whether the container was seen healthy, or with an open port. */
+  hasServed = false
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
     this.host = host

@@ -221,6 +221,22 @@ describe('an engine outage', () => {
       })
     }
 
+    for (const isServer of [true, false])
+      it(`${isServer ? 'has not' : 'has'} completed as a ${isServer ? 'server' : 'script'} if Podman reports no stop`, async (t) => {
+        const Healthcheck = { Test: isServer ? ['CMD', 'true'] : ['NONE'], Interval: 1e7 }
+        const task = { ...aTask({ Image: 'busybox', Healthcheck }), origin: { fromCompose: true } } as const
+        const controller = executor.controller(task, dependencies())
+        await controller.prepare(never)
+        await controller.start(never)
+        await controller.listening?.(never, () => undefined)
+        t.mock.getter(engine, 'kind', () => 'podman')
+        t.mock.method(ControlledContainer.prototype, 'namesNoPort', () => false)
+        t.mock.method(ContainerEvents.prototype, 'wasSignalled', () => false)
+        await simulated.world.find((await controller.containerStatus())?.containerId ?? '')?.stop()
+        const ended = controller.wait(never)
+        await (isServer ? assert.rejects(ended, /stopped from outside the swarm/) : ended)
+      })
+
     it('has not completed if skepd was down, and the engine restarted', async () => {
       await assert.rejects(endsUnseen(restartEngine), interrupted)
     })
