@@ -39,7 +39,7 @@ export async function upgradeHosts(
   // update the images.
   const images = lastManager === undefined ? await planImages(manager, options) : undefined
   const imageSteps = lastManager
-    ? [{ destination: lastManager.destination, text: `run "${imagesCommand}"` }]
+    ? [{ destination: lastManager.destination, text: `run \`${imagesCommand}\`` }]
     : []
   const steps = [...plan.steps, ...(images?.steps ?? imageSteps)]
   const notes = [...plan.notes, ...(images?.notes ?? [])]

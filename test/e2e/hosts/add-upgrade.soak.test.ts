@@ -92,7 +92,7 @@ describe('"skep host" on the servers of the tutorial', { skip }, () => {
     assert.notEqual(before.join(''), '')
     const output = await ok('skep host upgrade --yes --package ~')
     assert.deepEqual(output.match(/(?<=: upgrade the )\w+/g), ['manager', 'manager', 'leader', 'worker'])
-    assert.match(output, /: run 'skep host upgrade --images'\nNothing to change/)
+    assert.match(output, /: run `skep host upgrade --images`\nNothing to change/)
     assert.deepEqual(await releases(), ['7.1.0', '7.1.0', '7.1.0', '7.1.0'])
     assert.deepEqual(await containers(), before)
     assert.doesNotMatch(await ok('skep status'), /mixed/)
