@@ -17,7 +17,7 @@ import { hasEnded, isCreated, isUnhealthy } from './container-states.js'
 import { ranBeforeBoot, wasInterrupted } from './interruptions.js'
 import { wasOomKilled } from './oom-kills.js'
 import type { ContainerShutdown } from './container-shutdown.js'
-import { engineStep, type ControlledContainer } from './controlled-container.js'
+import { engineStep, exposesPorts, type ControlledContainer } from './controlled-container.js'
 
 /** How long to wait after a container's exit to see whether `docker restart` starts it again. */
 const restartGapMs = 100
@@ -147,25 +147,24 @@ export class ContainerExit {
   }
 
   /** Whether somebody has stopped the container through its engine, perhaps while skepd was down. */
-  async #wasStopped({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
-    const { env, api, events } = this.#container.host
+  async #wasStopped({ Id, Config }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+    const { host, task, watch, hasServed } = this.#container
+    const { env, api, events } = host
     if (events.wasSignalled(Id)) return true
-    // Podman sends no event `stop` if its clean-up sees the exit first. A server does not end by itself.
-    if (this.#container.watch.sawEnd)
-      return api.engine.kind === 'podman' && this.#container.hasServed && this.#mayBeServer()
-    if (api.engine.kind === 'docker') {
+    if (api.engine.kind === 'docker' && !watch.sawEnd) {
       const actions = await api.pastActions(Id, env.nowMs(), signal)
       if (actions.has('kill') || actions.has('stop')) return true
       if (actions.has('die')) return false
     }
+    if (task.spec.RestartPolicy !== undefined || task.jobIteration !== undefined) return false
+    // Podman sends no event `stop` if its clean-up sees the exit first. But a server does not end by itself.
+    if (watch.sawEnd) return api.engine.kind === 'podman' && hasServed
     // The engine does not know. Guess that a container with ports is a server and was stopped, so that a database never
     // counts as completed. The price is that a one-off script in such an image runs again.
-    return this.#mayBeServer()
-  }
-
-  #mayBeServer(): boolean {
-    const { spec, jobIteration } = this.#container.task
-    return spec.RestartPolicy === undefined && jobIteration === undefined && !this.#container.namesNoPort()
+    if (!this.#container.namesNoPort()) return true
+    // Podman 4.3 shows only the published ports of a container.
+    const image = api.engine.kind === 'podman' ? await api.findImage(Config.Image, signal) : undefined
+    return image !== undefined && exposesPorts(image)
   }
 }
 

@@ -230,7 +230,6 @@ describe('an engine outage', () => {
         await controller.start(never)
         await controller.listening?.(never, () => undefined)
         t.mock.getter(engine, 'kind', () => 'podman')
-        t.mock.method(ControlledContainer.prototype, 'namesNoPort', () => false)
         t.mock.method(ContainerEvents.prototype, 'wasSignalled', () => false)
         await simulated.world.find((await controller.containerStatus())?.containerId ?? '')?.stop()
         const ended = controller.wait(never)
