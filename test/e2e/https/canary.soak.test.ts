@@ -29,7 +29,8 @@ describe('updates that are judged by their traffic', { skip: needs(...siteNeeds)
     const web = {
       image: 'site',
       environment: { NAME, BROKEN: NAME === 'bad' ? 'yes' : '' },
-      ...(NAME === 'bad' && { healthcheck: { test: ['CMD', 'true'], interval: '1s' } }),
+      // Without a health check, a release that cannot answer gets no requests.
+      ...(['bad', 'hanging'].includes(NAME) && { healthcheck: { test: ['CMD', 'true'], interval: '1s' } }),
       deploy: {
         replicas,
         placement: { constraints },

@@ -135,7 +135,7 @@ describe('HTTPS under faults', { skip: needs(...siteNeeds, 'wireguard') }, () =>
   })
 
   test('a deployment fails if its label has the wrong port', async () => {
-    const { code, stdout, stderr } = await bed.deploy('shop', 'shop.test:81', { replicas: 1 })
+    const { code, stdout, stderr } = await bed.deploy('shop', 'shop.test:81', { replicas: 1, timeout: '40s' })
     assert.match(stdout + stderr, /listens on 8080 and 9090, not on 81/)
     assert.ok(code !== 0 && !stdout.includes(shop), stdout)
     succeeded(await bed.deploy('shop', 'shop.test:8080', { replicas: 3 }))

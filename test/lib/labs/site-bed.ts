@@ -152,15 +152,24 @@ export class SiteBed {
   }
 
   /** Deploys a Compose file with the service `web`. Each `version` replaces its tasks. */
-  deploy(stack: string, routes: string, { replicas = 2, version = 1 } = {}): Promise<CliResult> {
+  deploy(
+    stack: string,
+    routes: string,
+    { replicas = 2, version = 1, timeout = '10m' } = {},
+  ): Promise<CliResult> {
     const deploy = {
       replicas,
       update_config: { monitor: '500ms', parallelism: 1 },
       labels: { 'skep.http': routes },
     }
-    return this.deployCompose(stack, {
-      services: { web: { image: 'site', environment: { NAME: stack, VERSION: String(version) }, deploy } },
-    })
+    return this.deployCompose(
+      stack,
+      {
+        services: { web: { image: 'site', environment: { NAME: stack, VERSION: String(version) }, deploy } },
+      },
+      '--timeout',
+      timeout,
+    )
   }
 
   deployCompose(stack: string, compose: object, ...flags: readonly string[]): Promise<CliResult> {
