@@ -122,7 +122,7 @@ suite(
         .map((path) => join(lab.bucket.directory, path))
       const [largest = ''] = packs.toSorted((a, b) => statSync(b).size - statSync(a).size)
       const intact = readFileSync(largest)
-      writeFileSync(largest, Buffer.from(intact).fill(0, 0, intact.length / 2))
+      writeFileSync(largest, Buffer.from(intact).fill(0, 0, Math.floor(intact.length / 2)))
       const output = await lab.run('skep backup drill shop', 1)
       t.diagnostic(output)
       assert.match(output, /restic/)
