@@ -246,7 +246,7 @@ export function describeSmallDisk(
       test("the engine's own limit for logs wins, from its next start", async () => {
         await node.docker.ok('service rm web flood')
         await host.killEngine('SIGTERM')
-        await host.startEngine(['--log-opt', 'max-size=3m'])
+        await host.startEngine([...(options.args ?? []), '--log-opt', 'max-size=3m'])
         await node.docker.ok(`service create ${flags} --name limited busybox sleep 9999`)
         const id = await containerOf('limited', 'busybox:latest')
         assert.equal(
