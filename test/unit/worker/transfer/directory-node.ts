@@ -92,7 +92,11 @@ export class DirectoryNode {
       Labels: this.labels.get(Name),
     })
     if (path === '/info') return { SecurityOptions: this.securityOptions }
-    if (path.startsWith('/containers')) return this.containers
+    if (path.startsWith('/containers/json')) return this.containers
+    if (path.startsWith('/containers/')) {
+      const State = { Status: 'running', Running: true, Pid: 1, ExitCode: 0, Error: '', StartedAt: '' }
+      return { Id: '1', State, Config: { Image: 'app', Tty: false }, NetworkSettings: {} }
+    }
     if (/^\/volumes($|\?)/.test(path)) return { Volumes: this.names().map(describe) }
     if (path === '/volumes/create') {
       const { Name } = body as { Name: string }
