@@ -157,8 +157,8 @@ export class ContainerExit {
       if (actions.has('die')) return false
     }
     if (task.spec.RestartPolicy !== undefined || task.jobIteration !== undefined) return false
-    // Podman sends no event `stop` if its clean-up sees the exit first. But a server does not end by itself.
-    if (watch.sawEnd) return api.engine.kind === 'podman' && hasServed
+    // Podman sends no event `stop` if its clean-up sees the exit first, so a server may have been stopped.
+    if (watch.sawEnd && !(api.engine.kind === 'podman' && hasServed)) return false
     // The engine does not know. Guess that a container with ports is a server and was stopped, so that a database never
     // counts as completed. The price is that a one-off script in such an image runs again.
     if (!this.#container.namesNoPort()) return true

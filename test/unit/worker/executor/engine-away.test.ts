@@ -221,9 +221,14 @@ describe('an engine outage', () => {
       })
     }
 
-    for (const isServer of [true, false])
-      it(`${isServer ? 'has not' : 'has'} completed as a ${isServer ? 'server' : 'script'} if Podman reports no stop`, async (t) => {
-        const Healthcheck = { Test: isServer ? ['CMD', 'true'] : ['NONE'], Interval: 1e7 }
+    for (const [what, serves, exposes] of [
+      ['a server', true, true],
+      ["a script in a server's image", false, true],
+      ['a script that serves for a while', true, false],
+    ] as const)
+      it(`${serves && exposes ? 'has not' : 'has'} completed as ${what} if Podman reports no stop`, async (t) => {
+        t.mock.method(ControlledContainer.prototype, 'namesNoPort', () => !exposes)
+        const Healthcheck = { Test: serves ? ['CMD', 'true'] : ['NONE'], Interval: 1e7 }
         const task = { ...aTask({ Image: 'busybox', Healthcheck }), origin: { fromCompose: true } } as const
         const controller = executor.controller(task, dependencies())
         await controller.prepare(never)
@@ -233,7 +238,7 @@ describe('an engine outage', () => {
         t.mock.method(ContainerEvents.prototype, 'wasSignalled', () => false)
         await simulated.world.find((await controller.containerStatus())?.containerId ?? '')?.stop()
         const ended = controller.wait(never)
-        await (isServer ? assert.rejects(ended, /stopped from outside the swarm/) : ended)
+        await (serves && exposes ? assert.rejects(ended, /stopped from outside the swarm/) : ended)
       })
 
     it('has not completed if skepd was down, and the engine restarted', async () => {
