@@ -1,11 +1,10 @@
-// Searches the logs on nodes that cannot read Docker's files: one with Podman, and one with the previous release.
+// Searches the logs on a node with Podman, which lacks Docker's files, and on one whose release cannot search.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { packageVersion } from '../../../src/env/package-version.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { skepdPath } from '../../lib/cluster/programs.js'
@@ -13,7 +12,7 @@ import { Dockerd } from '../../lib/engines/dockerd.js'
 import { Podman } from '../../lib/engines/podman.js'
 import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
-import { buildPackageOf, findNewestRelease } from '../../lib/release/history.js'
+import { buildPackageOf, findRelease } from '../../lib/release/history.js'
 
 /** The pause separates the two parts even for Podman, whose times have only whole seconds. */
 const script = String.raw`
@@ -26,9 +25,9 @@ interface Line {
   readonly text: string
 }
 
-/** Unpacks the previous release into a directory. @returns the path of its daemon. */
+/** Unpacks Skep 0.1.0 into a directory. @returns the path of its daemon. */
 function unpackRelease(directory: string): string {
-  const packages = buildPackageOf(findNewestRelease(packageVersion()) ?? assert.fail('no earlier release'))
+  const packages = buildPackageOf(findRelease('0.1.0'))
   const deb = readdirSync(packages).find((name) => name.endsWith('.deb')) ?? assert.fail('no package')
   execFileSync('dpkg-deb', ['--extract', join(packages, deb), directory])
   return join(directory, 'usr/lib/skep/dist/bin/skepd.js')
@@ -63,36 +62,44 @@ test('searching logs on other nodes', { skip: needs('cli', 'engine', 'podman') }
   const readTexts = async (...args: readonly string[]) => (await readLogs(...args)).map(({ text }) => text)
   await eventually('the logs', async () => (await readTexts('-n1', 'shop')).join() === 'done,done')
 
-  for (const name of Object.keys(nodes)) {
-    await t.test(`a search on the node with the ${name} finds the lines that the engine has`, async () => {
-      const service = `shop_${name}`
-      const all = await readLogs(service)
-      assert.equal(all.length, 3003)
-      assert.deepEqual(await readLogs('--search', 'E', service), all)
-      assert.deepEqual(await readLogs('--search', 'needle <"É', service), [all.at(-3)])
-      assert.deepEqual(await readTexts('--search', 'request 29', '-n2', service), [
-        'request 2998',
-        'request 2999',
-      ])
-      assert.deepEqual(await readLogs('--search', 'e', '-n5000', service), all)
+  await t.test('a search on Podman finds the lines that the engine has', async () => {
+    const service = 'shop_podman'
+    const all = await readLogs(service)
+    assert.equal(all.length, 3003)
+    assert.deepEqual(await readLogs('--search', 'E', service), all)
+    assert.deepEqual(await readLogs('--search', 'needle <"É', service), [all.at(-3)])
+    assert.deepEqual(await readTexts('--search', 'request 29', '-n2', service), [
+      'request 2998',
+      'request 2999',
+    ])
+    assert.deepEqual(await readLogs('--search', 'e', '-n5000', service), all)
 
-      const pauseEnd = all.at(-2)?.time ?? assert.fail()
-      assert.deepEqual(await readTexts('--search', 'request', '--since', pauseEnd, service), ['late request'])
-      assert.equal((await readLogs('--search', 'request', '--until', pauseEnd, service)).length, 3000)
-    })
-  }
+    const pauseEnd = all.at(-2)?.time ?? assert.fail()
+    assert.deepEqual(await readTexts('--search', 'request', '--since', pauseEnd, service), ['late request'])
+    assert.equal((await readLogs('--search', 'request', '--until', pauseEnd, service)).length, 3000)
+  })
 
   await t.test('a search includes earlier containers', async () => {
     await manager.docker.ok('service update -d --force shop_podman')
-    await manager.docker.ok('service update -d --force shop_release')
-    await eventually('four containers', async () => (await readLogs('--search', 'done', 'shop')).length === 4)
+    await eventually(
+      'two containers',
+      async () => (await readLogs('--search', 'late', 'shop_podman')).length === 2,
+    )
   })
 
-  await t.test('the result names a node that cannot search, and has the lines of the others', async () => {
-    await cluster.node(3).skepd.kill()
+  async function assertIncomplete(warning: RegExp): Promise<void> {
     const { code, stdout, stderr } = await skep(manager, ['logs', '--search', 'late', 'shop'])
     assert.match(stdout, /^(shop_podman\.1 +\| late request\n){2}$/)
-    assert.match(stderr, /^! the result is incomplete: .*node-3/)
+    assert.match(stderr, warning)
     assert.equal(code, 1)
+  }
+
+  await t.test('the result names a node that is too old, and has the lines of the others', () =>
+    assertIncomplete(/^! the result is incomplete: node-3: .*upgrade it/),
+  )
+
+  await t.test('the result names a node that is down, and has the lines of the others', async () => {
+    await cluster.node(3).skepd.kill()
+    await assertIncomplete(/^! the result is incomplete: .*node-3(?!.*upgrade)/)
   })
 })
