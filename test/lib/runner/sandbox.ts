@@ -12,7 +12,7 @@ const isolate = '--pdeathsig KILL unshare --mount --propagation private --ipc --
 
 /**
  * Engines and package managers write to `/etc`, `/opt`, `/var` and the home directory, so these get an overlay in
- * memory.
+ * memory. It hides the socket of the machine's own skepd, which the tests' `skep` would find.
  * `/tmp` is the directory $1, because engines need a disk. It is shared, so that an engine with its own mounts sees the
  * tmpfs in skepd's data root. The lines of $3 name paths that stay the machine's own.
  * $4, if any, replaces the SQLite addon. The shell remains process 1 and reaps orphans.
@@ -30,6 +30,7 @@ for directory in /etc /opt /var "$2"; do
   mkdir "$layer/upper" "$layer/work"
   mount -t overlay -o "lowerdir=/dev/shm/machine$directory,upperdir=$layer/upper,workdir=$layer/work" overlay "$directory"
 done
+rm -f /var/lib/skep/skepd.sock
 mount --bind "/dev/shm/machine$1" /tmp
 echo "$3" | while read -r path; do
   if [ -d "/dev/shm/machine$path" ]; then mkdir -p "$path"; else mkdir -p "\${path%/*}" && touch "$path"; fi
