@@ -10,6 +10,7 @@ suite('the drill of the tutorial', { skip }, () => {
   let lab: TutorialLab
   let drill: Drill
   let savedVisits = 0
+  let restoreLate = ''
   const step = labSteps(() => lab)
 
   before(async () => {
@@ -22,6 +23,7 @@ suite('the drill of the tutorial', { skip }, () => {
     await Promise.all(lab.hosts.map(giveImages))
     await drill.deploy()
     savedVisits = await drill.visit(1)
+    await drill.upload(1, 'first')
     await lab.run(lab.commandOf('skep backup now'))
 
     appendFileSync(
@@ -30,7 +32,7 @@ suite('the drill of the tutorial', { skip }, () => {
     )
     await lab.run(`sed -i 's/returning id/returning id, mood/' ${drill.example('app/page.sh')}`)
     await lab.run(lab.commandOf('skep deploy'))
-    await drill.upload(1, 'first')
+    await drill.upload(1, 'late')
     // This also saves the swarm with its new release. The backup of the database stays older than the migration.
     await lab.run('skep backup now hello_files')
   })
@@ -45,6 +47,8 @@ suite('the drill of the tutorial', { skip }, () => {
   step('one command brings the site back on a new server', async () => {
     await lab.host(1).cutPower()
     const output = await lab.run(drill.rebuildOn(2), { answer: 'y', timeoutMs })
+    restoreLate =
+      /hello_files.1 has a newer backup.*'(.+)' restores it alone/.exec(output)?.[1] ?? assert.fail(output)
     assertShows(drill.command, output.replace(/^files.test .*\n/m, ''))
     assert.match(output, /^files.test +10.201.0.1 +10.201.0.2$/m)
     // The DNS records still lead to the old server, so the certificates can only be the saved ones.
@@ -53,6 +57,11 @@ suite('the drill of the tutorial', { skip }, () => {
     await drill.assertHas(2, 'first')
     assert.equal(await lab.run('docker --context skep node ls --format {{.Hostname}}'), 'host-2\n')
     assert.equal((await lab.run('skep backup ls hello_data')).match(/stacks\/hello/g)?.length, 2)
+  })
+
+  step('the command in its warning restores the upload that came after the set', async () => {
+    await lab.run(restoreLate, { timeoutMs })
+    await drill.assertHas(2, 'late')
   })
 
   step('a second run takes no new write away', async () => {

@@ -72,8 +72,11 @@ export function chooseSet<S extends { readonly timeMs: number }, C>(
     if (later !== undefined)
       return `the backup of ${replica} is older than that of ${later.replica}, so restored rows may lack their files`
     if (chosen === newest) return []
-    const command = quoteCommand(argv('skep volume restore', parseServiceName(replica)))
-    return `${replica} has a newer backup, from ${formatSecond(newest.timeMs)}, which belongs to no complete set. ${command} restores it alone`
+    // Without the time, the command would find the backup that follows this restore.
+    const command = quoteCommand(
+      argv('skep volume restore', parseServiceName(replica), { '--at': formatSecond(newest.timeMs) }),
+    )
+    return `${replica} has a newer backup, which belongs to no complete set. ${command} restores it alone`
   })
   return { members, warnings }
 }

@@ -10,6 +10,7 @@ import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
 import { wrongState } from '../../../../src/model/errors.js'
+import { formatSecond } from '../../../../src/model/volumes/data-check.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import type { Callee } from '../../../../src/wire/rpc/index.js'
 import { aCluster, aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -117,10 +118,11 @@ test('a restore takes no database whose files were not saved after it, and no la
   await jump(1)
   const { ids, warnings } = await choose()
   assert.equal(ids, 'app1 db0')
-  assert.match(
-    warnings.join(),
-    /^shop_db.1 has a newer backup.*'skep volume restore shop_db' restores it alone$/,
-  )
+  const [, at] =
+    /^shop_db.1 has a newer backup.*'skep volume restore shop_db --at (\S+)' restores it alone$/.exec(
+      warnings.join(),
+    ) ?? assert.fail(warnings.join())
+  assert.equal(at, formatSecond(saved[2]?.timeMs ?? 0))
   nodes.failing = 'db'
   await jump(1)
   await jump(1)
