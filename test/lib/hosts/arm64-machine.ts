@@ -54,7 +54,7 @@ ${makeDisk('/bin/sh')}`
 const setUp = `
 mount -t proc proc /proc; mount -t sysfs sysfs /sys; mount -t cgroup2 cgroup /sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs /run; mount -t devtmpfs dev /dev; mkdir /dev/shm /dev/pts /shared /project
-mount -t devpts pts /dev/pts; ln -s /proc/self/fd /dev/fd; mount --bind /tmp /tmp
+mount -t devpts pts /dev/pts; ln -s /proc/self/fd /dev/fd; ln -s fd/0 /dev/stdin; mount --bind /tmp /tmp
 modprobe -a 9pnet_virtio 9p overlay tun sctp nfsv4 nfsd
 mount -t 9p -o ro,trans=virtio,msize=512000,cache=loose shared /shared
 mount -t overlay -o lowerdir=/arm64:/shared overlay /project
