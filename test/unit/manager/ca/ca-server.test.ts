@@ -160,10 +160,16 @@ test('a renewal takes role and expiry from the store, and a removed node must jo
   })
   await update({ spec: { ...defaultSwarmSpec, CAConfig: { NodeCertExpiry: 3600e9 } }, unlockKey: 'a2V5' })
   const peer: NodeIdentity = { nodeId, role: 'worker', clusterId }
+  const askedMs = env.nowMs()
   const renewed = await ca.issue(newRequest(), peer)
   const certificate = parseCertificate(renewed.certificatePem)
   assert.equal(certificateIdentity(certificate).role, 'manager')
-  assert.equal(certificate.notAfterMs, Math.floor(env.nowMs() / 1000) * 1000 + 3600 * 1000)
+  // A certificate has whole seconds.
+  const issuedMs = certificate.notAfterMs - 3600 * 1000
+  assert.ok(
+    issuedMs > askedMs - 1000 && issuedMs <= env.nowMs(),
+    `asked at ${askedMs}, issued at ${issuedMs}`,
+  )
   // The renewed certificate starts later, although both were issued in the same second, so managers can order them.
   assert.ok(certificate.notBeforeMs > parseCertificate(first.certificatePem).notBeforeMs)
   assert.equal(renewed.unlockKey, 'a2V5')
