@@ -113,7 +113,8 @@ suite('notifications reach Exim, ntfy, and imitations of the chats', { skip }, (
     const chatServer = createServer({ cert: pem, key: pem }, (request, response) => {
       void text(request).then((body) => {
         const url = `https://${request.headers.host}${request.url}`
-        const headers = { 'Content-Type': request.headers['content-type'] ?? '' }
+        const { 'content-type': type = '', 'user-agent': agent = '' } = request.headers
+        const headers = { 'Content-Type': type, 'User-Agent': agent }
         const reply = chats.respond({ method: request.method ?? '', url, headers, body })
         response.writeHead(reply.status).end(reply.body)
       })
