@@ -68,7 +68,7 @@ export function serve<const O extends RouteDefinition>(
   const [status = 200] = Object.keys(operation?.responses ?? {}).map(Number)
   const hooks: ((request: FastifyRequest, reply: FastifyReply) => Promise<unknown>)[] = []
   if (definition.hasSlashes) hooks.push(nameWildcard)
-  if (onRequest) hooks.push(async (request, reply) => onRequest(typed(request), reply))
+  if (onRequest) hooks.push(async (request, reply) => onRequest(typed(request), reply.code(status)))
   app.route({
     method: splitRoute(definition.route)[0],
     url: routerPath(definition),

@@ -30,6 +30,11 @@ function setUp(t: TestContext) {
   return { ...tested, call }
 }
 
+test('the forced removal of a missing volume has the status of any other removal', async (t) => {
+  const { call } = setUp(t)
+  assert.equal((await call('DELETE', '/volumes/missing?force=1')).status, 204)
+})
+
 test('without cluster volumes, the engine handles all volume requests', async (t) => {
   const { call, engine } = setUp(t)
   assert.equal((await call('GET', '/volumes')).body, 'from the engine')
