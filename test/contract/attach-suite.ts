@@ -143,7 +143,9 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     }
 
     it('are only eth0, for the overlay network and for outbound traffic', async () => {
-      const { inside } = await start([place(71, 11)])
+      const { inside, controller } = await start([place(71, 11)], { Command: ['httpd', '-f'] })
+      // This step gives the routes their MTU.
+      await controller.listening?.(never, () => undefined)
       const addresses = await inside('ip', '-o', '-4', 'addr', 'show', 'scope', 'global')
       assert.match(addresses, /^\d+: eth0 +inet 10\.71\.0\.11\/24 .*\n$/)
       assert.match(await inside('ip', 'route'), /^default via 10\.71\.0\.1 dev eth0/m)

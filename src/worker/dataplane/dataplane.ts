@@ -507,13 +507,14 @@ export class KernelDataPath implements DataPath {
   }
 
   /**
-   * Removes the endpoints of containers that ended while skepd was down. The engine may never report them, because it
-   * retries its call to the network plugin only for a while.
+   * Removes the endpoints of containers that ended while skepd or the engine was down. The engine may never report them:
+   * it retries its call to the network plugin only for a while, and makes none when it cleans up after its own crash.
    */
   async #discardEnded(): Promise<void> {
     if (this.#tables === undefined) return
     this.#inherited = this.#inherited.filter(({ id }) => this.#endpoints.has(id))
-    const suspects = this.#inherited.filter(({ sandbox }) => namespaceAt(sandbox) === undefined)
+    const candidates = new Set([...this.#inherited, ...this.endpoints().filter((one) => this.isLost(one))])
+    const suspects = [...candidates].filter(({ sandbox }) => namespaceAt(sandbox) === undefined)
     if (suspects.length === 0) return
     // A missing namespace file does not prove that the container has ended. Discard an endpoint only if its interface
     // is gone, or the engine has moved it back to the host.
