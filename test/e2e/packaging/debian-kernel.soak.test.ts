@@ -149,7 +149,7 @@ suite("the package on Debian's kernel", { skip: needs('amd64', 'engine', 'apt') 
     assert.equal(await listProcesses(), processes)
   })
 
-  test("an encrypted network runs through the kernel's WireGuard, and shows no plain text", async () => {
+  test("a new swarm's network runs through the kernel's WireGuard, and shows no plain text", async () => {
     await run('systemd-run --unit worker unshare --net --mount --uts sh -eu /mnt/worker.sh')
     const onWorker = 'nsenter --all --target $(systemctl show -P MainPID worker)'
     const workerDocker = 'docker -H unix:///srv/skep/skepd.sock'
@@ -157,23 +157,18 @@ suite("the package on Debian's kernel", { skip: needs('amd64', 'engine', 'apt') 
     await run(`
       ${onWorker} docker import /mnt/busybox.tar busybox
       ${workerDocker} swarm join --token $(${docker} swarm join-token -q worker) 192.168.7.1
-      ${docker} network create --driver overlay plain
-      ${docker} network create --driver overlay --opt encrypted vault`)
-    // Each file has its network's name as text, and needs many full packets.
-    const serve = 'for name in plain vault; do yes $name-text | head -n 20000 >/$name; done; httpd -f -h /'
-    await createService('web', '--network plain --constraint node.role==worker', serve)
+      ${docker} network create --driver overlay vault`)
+    // The file needs many full packets.
+    const serve = 'yes vault-text | head -n 20000 >/vault; httpd -f -h /'
     await createService('safe', '--network vault --constraint node.role==worker', serve)
-    await createService(
-      'client',
-      '--network plain --network vault --constraint node.role==manager',
-      'sleep 1d',
-    )
+    await createService('client', '--network vault --constraint node.role==manager', 'sleep 1d')
     const download = `docker exec ${await findContainer('client')} timeout 10 wget -qO-`
 
     await run('systemd-run --unit capture tcpdump -i eth0 -U --immediate-mode -w /tmp/packets')
     await waitFor('[ -e /tmp/packets ]')
     await waitFor(`[ $(${download} http://safe/vault | grep -c vault-text) = 20000 ]`)
-    await waitFor(`[ $(${download} http://web/plain | grep -c plain-text) = 20000 ]`)
+    // This packet between the hosts proves that the capture shows text, and has come this far.
+    await run(`bash -c 'echo plain-text >/dev/udp/192.168.7.2/9'`)
     await waitFor('grep -q plain-text /tmp/packets')
     await run('systemctl stop capture; ! grep -q vault-text /tmp/packets')
 
