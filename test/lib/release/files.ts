@@ -30,6 +30,7 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/backups/backups.soak.test.ts',
   'e2e/backups/cases.soak.test.ts',
   'e2e/backups/rebuild.soak.test.ts',
+  'e2e/backups/recorded-backup.soak.test.ts',
   'e2e/backups/restores.soak.test.ts',
   'e2e/backups/targets.soak.test.ts',
   'e2e/cluster/bucket-witness.soak.test.ts',
