@@ -16,9 +16,10 @@ import { BackupLab } from '../../lib/labs/backup-lab.js'
 import { needs } from '../../lib/needs.js'
 
 const skip = needs('cli', 'engine', 'nftables', 'apt', 'conda')
-const services = 'shop_db\nshop_report\nshop_web\nskep-http\n'
 
 for (const version of frozenVersions()) {
+  // The earlier recordings lack the stack `tools`.
+  const services = `shop_db\nshop_report\nshop_web\nskep-http\n${version >= 3 ? 'tools_idle\n' : ''}`
   test(`this build rebuilds a swarm from the backups of cluster version ${version}`, { skip }, async (t) => {
     const lab = new BackupLab()
     t.after(() => lab.stop())
