@@ -65,7 +65,11 @@ export function deployStack(context: ControlContext, args: Args): Promise<StackP
  * kinds, names, actions and old specs, because new objects get different IDs in each run.
  */
 function hashChanges(changes: readonly StackChange[]): string {
-  const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])
+  const known = changes.map(({ kind, name, action, before = null }) => {
+    // Whether a service with an unchanged spec has replicas to start can change from one second to the next.
+    const keepsSpec = kind === 'service' && action === 'update' && before === null
+    return [kind, name, keepsSpec ? 'keep' : action, before]
+  })
   return createHash('sha256').update(JSON.stringify(known)).digest('hex')
 }
 

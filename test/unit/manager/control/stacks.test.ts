@@ -93,6 +93,17 @@ test('a plan is refused once the stack has changed', async () => {
   })
 })
 
+test('a plan stays valid if a replica goes down or comes back', async () => {
+  const fixture = new Fixture()
+  await fixture.deployStack(stack())
+  const whileUp = await fixture.deployStack(stack(), { dryRun: true })
+  const ended = aTask(webOf(fixture), { state: TaskState.Failed })
+  await fixture.write((tx) => tx.create('tasks', { ...ended, status: { ...ended.status, isStopped: true } }))
+  const whileDown = await fixture.deployStack(stack(), { basis: whileUp.basis })
+  assert.equal(whileDown.changes.at(-1)?.note, 'starts 1 replica that is down')
+  assert.equal(whileDown.basis, whileUp.basis)
+})
+
 test('changed data creates another config, and equal data uses the existing one', async () => {
   const fixture = new Fixture()
   const mounted = () =>
