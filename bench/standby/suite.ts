@@ -10,7 +10,7 @@ import { Patroni } from './patroni.js'
 import { skep } from './skep.js'
 
 export const standbyFlags = {
-  contenders: { type: 'string', default: 'skep,patroni' },
+  'standby-contenders': { type: 'string', default: 'skep,patroni' },
   /** Patroni renews its lease this seldom. The default is the most that it allows, so the least remains at a cut. */
   'loop-wait': { type: 'string', default: '14' },
 } as const
@@ -28,21 +28,21 @@ const timeoutsMs = [250, 2000]
 
 /**
  * Runs the suite `standby`. It prints each sample, a table of medians and ranges, and then the goals.
- * @throws {Error} for an unknown name in `--contenders`, or if the machine lacks a program.
+ * @throws {Error} for an unknown name in `--standby-contenders`, or if the machine lacks a program.
  */
 export async function measureStandby(
-  flags: { readonly contenders: string; readonly 'loop-wait': string; readonly rounds: string },
+  flags: { readonly 'standby-contenders': string; readonly 'loop-wait': string; readonly rounds: string },
   onRow: (row: Row) => void,
 ): Promise<void> {
   const lacking = needs('cli', 'engine', 'nftables', 'conda', 'apt', 'go', 'python')
   if (lacking !== false) throw new Error(`the suite standby ${lacking}`)
   const contenders = new Map(Object.entries({ skep, patroni: () => new Patroni(Number(flags['loop-wait'])) }))
-  const names = flags.contenders.split(',')
+  const names = flags['standby-contenders'].split(',')
   const samples = new Samples()
   for (const name of names) {
     const contender = contenders.get(name)?.()
     if (contender === undefined)
-      throw new Error(`unknown contender "${name}": use ${standbyFlags.contenders.default}`)
+      throw new Error(`unknown contender "${name}": use ${standbyFlags['standby-contenders'].default}`)
     try {
       await play(contender, Number(flags.rounds), (figure, value) => samples.note(name, figure, value))
     } finally {
