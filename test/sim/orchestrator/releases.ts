@@ -6,7 +6,7 @@ import type { LoopFactory } from '../../../src/manager/loop/loop.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { createDependencyLoop } from '../../../src/manager/orchestrator/dependencies/dependency-loop.js'
 import { createSchedulerLoop } from '../../../src/manager/scheduler/index.js'
-import type { Task } from '../../../src/model/objects.js'
+import type { Service, Task } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { changeService } from '../../../src/manager/control/services/update.js'
 import { Harness, ms, replicated, withImage, type Behaviour } from './harness.js'
@@ -137,6 +137,14 @@ export async function runReleases(
   const crash = async () => {
     for (const task of h.running(id).slice(0, 1)) await h.fail([task])
   }
+  // The check belongs in the write, because an automatic rollback may remove the previous spec just before it.
+  const rollBack = (isWanted: (service: Service) => boolean = () => true) =>
+    h.write((tx) => {
+      const service = tx.services.get(id) ?? assert.fail(id)
+      const { previousSpec, spec: now, version } = service
+      if (previousSpec && isWanted(service))
+        changeService(tx, { id, version, spec: now, registryAuthFrom: 'spec', rollback: 'previous' })
+    })
   const pause = () => h.run(h.env.randomInt(pick([50, 300, 4000, 9000])))
   const events: Record<string, () => Promise<unknown>> = {
     'working release': () => releaseNext(pick(Object.keys(workingImages))),
@@ -178,24 +186,17 @@ export async function runReleases(
     restart: () => operate('restart'),
     scale,
     'same spec': () => h.updateService(id, (same) => ({ ...same })),
-    rollback: () =>
-      h.write((tx) => {
-        const { good, previousSpec, spec: now, version } = tx.services.get(id) ?? assert.fail(id)
-        if (good && previousSpec)
-          changeService(tx, { id, version, spec: now, registryAuthFrom: 'spec', rollback: 'previous' })
-      }),
+    rollback: () => rollBack(({ good }) => good !== undefined),
     drain: () => h.setAvailability(pick(nodes), pick(['drain', 'active'])),
     outage: () => h.setNodeState(pick(nodes), pick(['down', 'ready'] as const)),
     election: () => h.changeLeader(h.env.randomInt(3)),
     ...(isRash && {
-      'rollback to whatever came before': async () => {
-        if (h.service(id).previousSpec) await h.rollbackService(id)
-      },
+      'rollback to whatever came before': () => rollBack(),
       'broken release, and two rollbacks': async () => {
         await releaseNext(pick(broken))
         for (const _ of ['back', 'forth']) {
           await pause()
-          if (h.service(id).previousSpec) await h.rollbackService(id)
+          await rollBack()
         }
       },
     }),
