@@ -143,16 +143,15 @@ export function setEarlierEndpoints(endpoints: readonly Endpoint[]) {
 }
 
 /**
- * Returns the live release with a task's `specVersion`. If there is none, returns the last good release, or else the
- * current spec. That happens after a scaling, which changes the service's version but keeps its tasks.
+ * Returns the live release with a task's `specVersion`. If there is none, returns the oldest live release, which is the
+ * good one if any has worked. That happens after a scaling, which changes the service's version but keeps its tasks.
  */
 export function getRelease(
   service: Service,
   { specVersion }: { readonly specVersion?: number | undefined },
 ): Release {
-  const matching = listLiveReleases(service).find((release) => release.specVersion === specVersion)
-  if (matching !== undefined) return matching
-  return getFallbackRelease(service) ?? service
+  const releases = listLiveReleases(service)
+  return releases.find((release) => release.specVersion === specVersion) ?? releases.at(-1) ?? service
 }
 
 /**

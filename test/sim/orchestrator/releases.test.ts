@@ -41,6 +41,9 @@ test('the seeds that once found a bug pass', async () => {
 test('a slot that is removed and added again does not return to an older release than its data has seen', () =>
   runReleases(787_626_816))
 
+test('a drained slot keeps its release through later ones, although none has proved good', () =>
+  runReleases(589_617_338))
+
 test('the simulation notices if the good release is forgotten', async () => {
   const forget = fault((tx, id) => {
     if (tx.services.get(id)?.good) tx.update('services', id, { good: undefined })
