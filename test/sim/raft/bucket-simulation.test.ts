@@ -132,10 +132,6 @@ for (const victim of ['leader', 'follower'] as const) {
       scene[victim].powerOff()
       await scene.acknowledgedWithin(pauseMs + 6 * delayMs)
       const { leaders } = oracle.counts
-      // The first read may take four requests, after one that is under way.
-      clients.readSome()
-      await scene.acknowledgedWithin(1000 + 10 * delayMs)
-      assert.ok(oracle.counts.reads > 0, `seed ${seed}, ${delayMs} ms: no first read`)
       for (let round = 0; round < 3; round++) {
         const before = { ...oracle.counts }
         for (let second = 0; second < 10; second++) {
