@@ -146,7 +146,11 @@ export class WitnessRunner {
       if (recent === undefined) this.#confirmReads(current.state, messages)
       messages.push(...this.#takeWaiting())
       const { state, replies } = this.#step(current.state, messages)
-      if (await this.#object.write(location, current, state)) return replies
+      if (await this.#object.write(location, current, state)) {
+        // This write has done all that a test write does. One more would keep Raft waiting for two requests.
+        if (messages.some(({ type }) => type === 'append')) this.#postponeTestWrite()
+        return replies
+      }
       recent = undefined
     }
     this.#guard.doubt()
@@ -241,6 +245,10 @@ export class WitnessRunner {
       this.#guard.doubt()
       throw new LostWitnessError('the bucket refuses to change the object with its votes')
     }
+    this.#postponeTestWrite()
+  }
+
+  #postponeTestWrite(): void {
     this.#nextTestWriteMs = this.#env.monotonicMs() + testWriteEveryMs
   }
 

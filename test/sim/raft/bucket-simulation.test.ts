@@ -122,7 +122,8 @@ test('the survivor is elected within two terms, even if each request to the buck
 
 for (const victim of ['leader', 'follower'] as const) {
   test(`the survivor of the ${victim} reads and writes in each ten seconds, at any latency up to the limit`, async () => {
-    for (const seed of seeds(4, 100)) {
+    // With the first seed, the check's test write falls due just as the survivor's first read begins.
+    for (const seed of [589617274, ...seeds(4, 100)]) {
       // One direction takes half of the time. Each fourth seed is at the limit.
       const slowest = storeTimeoutMs / 2 - 20
       const delayMs = seed % 4 === 0 ? slowest : 1 + ((seed * 397) % slowest)
