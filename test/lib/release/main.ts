@@ -32,10 +32,11 @@ if (report.result !== 'passed') process.exitCode = 1
 function loadReport(): Report {
   if (existsSync(reportPath)) return JSON.parse(readFileSync(reportPath, 'utf8')) as Report
   const steps = [
+    // These come first, because only they try something new, and their failure should not take two hours to show.
+    createStep('Simulations with new seeds', randomInt(1, 1e9), newSeedFiles),
     createStep('The gate', 1, [gate]),
     createStep('Long tests with fixed seeds', 1, fixedSeedFiles),
-    createStep('Simulations with new seeds', randomInt(1, 1e9), newSeedFiles),
-  ] as const
+  ]
   return { commit, result: 'unfinished', steps }
 }
 
@@ -43,9 +44,10 @@ async function run(file: string, seed: number, attempt: number): Promise<Run> {
   if (file === gate) {
     const logPath = join(directory, `gate.${attempt}.log`)
     console.log(`Running the gate. Its output goes to ${logPath}.`)
+    // The gate installs the npm packages again.
+    isBuilt = false
     return runCommand([gate], { logPath, limitMinutes: 60 })
   }
-  // This must follow the gate, which installs the npm packages again.
   if (!isBuilt) buildPrograms()
   isBuilt = true
   return runLongTest(file, seed, join(directory, file.replace(/\.test\.ts$/, `.${attempt}.log`)))

@@ -19,7 +19,7 @@ export interface Step {
 export interface Report {
   readonly commit: string
   result: Result
-  readonly steps: readonly [gate: Step, ...longTests: Step[]]
+  readonly steps: readonly Step[]
 }
 
 export interface Runner {
@@ -49,15 +49,16 @@ export async function runSteps(report: Report, runner: Runner): Promise<void> {
     })
   }
 
-  const [gateStep, ...longSteps] = report.steps
-  // The gate takes too long to repeat unasked. It gets its second run when somebody starts the command again.
-  await runFiles(gateStep, (runs) => hasNotRun(runs) || hasFailedOnce(runs), 1)
-  if (gateStep.result !== 'passed') return
-
-  for (const step of longSteps) {
-    await runFiles(step, hasNotRun, runner.jobs)
-    // A second run has the machine to itself, in case the load caused the failure.
-    await runFiles(step, hasFailedOnce, 1)
+  for (const step of report.steps) {
+    if (gate in step.runs) {
+      // The gate takes too long to repeat unasked. It gets its second run when somebody starts the command again.
+      await runFiles(step, (runs) => hasNotRun(runs) || hasFailedOnce(runs), 1)
+      if (step.result !== 'passed') return
+    } else {
+      await runFiles(step, hasNotRun, runner.jobs)
+      // A second run has the machine to itself, in case the load caused the failure.
+      await runFiles(step, hasFailedOnce, 1)
+    }
   }
 }
 

@@ -70,6 +70,12 @@ test('a failed gate ends the run, and only the next start repeats it', async () 
   assert.deepEqual((await play(report)).runs, [])
 })
 
+test('steps run in their order, also around the gate', async () => {
+  const steps = [createStep('new', 7, ['c']), createStep('gate', 1, [gate]), createStep('fixed', 1, ['a'])]
+  const { runs } = await play({ commit: 'abc', result: 'unfinished', steps }, 'c#1')
+  assert.deepEqual(runs, ['c#1 seed 7', 'c#2 seed 7', `${gate}#1 seed 1`, 'a#1 seed 1'])
+})
+
 test('no report passes before the last file has, and each resumes to the same end', async () => {
   const whole = createReport()
   const { runs, saved } = await play(whole, 'a#1')
