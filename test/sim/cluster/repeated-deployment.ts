@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Control } from '../../../src/manager/control/interface.js'
 import type { Manager } from '../../../src/manager/manager.js'
+import { listDeployments } from '../../../src/manager/policy/deployments.js'
 import { getStackName } from '../../../src/model/stacks/stack.js'
 import { isDesired } from '../../../src/model/tasks/task-predicates.js'
 import type { Cluster } from './cluster.js'
@@ -33,8 +34,9 @@ export async function deployAndPlanAgain({ control }: Manager, deployment: Deplo
 /** Repeats the deployment of a stack that is at rest, and compares its specs and tasks. It does not trust the plan. */
 export async function checkRepetition(cluster: Cluster, deployment: Deployment): Promise<void> {
   const { name } = deployment
+  const getView = () => cluster.leader?.manager?.view ?? assert.fail('a swarm at rest has no leader')
   const snapshot = () => {
-    const { view } = cluster.leader?.manager ?? assert.fail('a swarm at rest has no leader')
+    const view = getView()
     return view.services
       .list()
       .filter((service) => getStackName(service) === name)
@@ -44,9 +46,12 @@ export async function checkRepetition(cluster: Cluster, deployment: Deployment):
         return { spec, specVersion, tasks: tasks.map((task) => task.id) }
       })
   }
-  const before = snapshot()
+  // A failed deployment leaves its obsolete services running, also after a repair. Its repetition must remove them.
+  const attempt = listDeployments(getView(), name).at(-1)?.attempt
+  const obsolete = attempt?.state === 'failed' ? attempt.pruned.map((object) => object.name) : []
+  const expected = snapshot().filter(({ spec }) => !obsolete.includes(spec.Name))
   assert.ok(await cluster.call(`deploy ${name} again`, ({ control }) => control.deployStack(deployment)))
   await pause(cluster.world, reactionMs)
-  assert.deepEqual(snapshot(), before, `a repeated deployment of ${name} has changed specs or tasks`)
+  assert.deepEqual(snapshot(), expected, `a repeated deployment of ${name} has changed specs or tasks`)
   cluster.world.count('repeated deployments')
 }
