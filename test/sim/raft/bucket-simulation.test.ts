@@ -186,7 +186,8 @@ test('two servers keep their leader while the bucket is away, and one alone step
   assert.ok((await scene.acknowledgedWithin(30_000)) > 1000)
   assert.equal(sim.oracle.counts.leaders, leaders)
   follower.powerOff()
-  await scene.acknowledgedWithin(15_000)
+  // The leader counts these seconds on its own clock, which may be slow.
+  await scene.acknowledgedWithin(15_000 / (1 - sim.world.skewPercent / 100))
   assert.ok(!leader.leads)
 })
 
