@@ -126,10 +126,12 @@ class Swarm {
     await this.until('a leader', () => true, electionMs)
     await this.write()
     await this.cluster.start(machine)
-    await this.until(
-      'its return',
-      () => machine.manager?.view.configs.size === this.manager.view.configs.size,
-    )
+    await this.untilCaughtUp(machine)
+  }
+
+  untilCaughtUp(machine: Machine): Promise<void> {
+    const hasAllWrites = () => machine.manager?.view.configs.size === this.manager.view.configs.size
+    return this.until(`${machine.name} to catch up`, hasAllWrites)
   }
 
   write(): Promise<unknown> {
@@ -666,6 +668,8 @@ withVote(
     }
     await swarm.untilVote('ready', 1)
     await operator.write()
+    // The leader may not have noticed yet that its follower has restarted. Without this write, that one gets no vote.
+    await swarm.untilCaughtUp(swarm.follower)
     // Many elections in a row lengthen the election timeout.
     await swarm.surviveLossOf(swarm.leader, minuteMs)
   },
