@@ -1,12 +1,14 @@
-// `.ci/release` ends here. It runs the tests that a release must pass, or resumes their run on this commit.
+// `.ci/release [--seed N]` ends here. It runs the tests that a release must pass, or resumes them on this commit.
 import { execFileSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import {
   buildPrograms,
   defaultJobs,
   fail,
+  readNumber,
   requireSandbox,
   runCommand,
   runLongTest,
@@ -15,6 +17,8 @@ import {
 import { fixedSeedFiles, newSeedFiles } from './files.js'
 import { createStep, gate, runSteps, summarize, type Report } from './steps.js'
 
+const { values } = parseArgs({ options: { seed: { type: 'string' } } })
+const chosenSeed = readNumber('seed', values.seed)
 const commit = git('rev-parse', 'HEAD')
 const directory = join('build/release-tests', commit)
 const reportPath = join(directory, 'test-report.json')
@@ -33,7 +37,7 @@ function loadReport(): Report {
   if (existsSync(reportPath)) return JSON.parse(readFileSync(reportPath, 'utf8')) as Report
   const steps = [
     // These come first, because only they try something new, and their failure should not take two hours to show.
-    createStep('Simulations with new seeds', randomInt(1, 1e9), newSeedFiles),
+    createStep('Simulations with new seeds', chosenSeed ?? randomInt(1, 1e9), newSeedFiles),
     createStep('The gate', 1, [gate]),
     createStep('Long tests with fixed seeds', 1, fixedSeedFiles),
   ]

@@ -3,14 +3,22 @@ import { randomInt } from 'node:crypto'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { readTestFiles, selectTests } from '../runner/tiers.js'
-import { buildPrograms, defaultJobs, fail, requireSandbox, runInParallel, runLongTest } from './runner.js'
+import {
+  buildPrograms,
+  defaultJobs,
+  fail,
+  readNumber,
+  requireSandbox,
+  runInParallel,
+  runLongTest,
+} from './runner.js'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { jobs: { type: 'string' }, seed: { type: 'string' } },
 })
-const jobs = readNumber('jobs') ?? defaultJobs
-const chosenSeed = readNumber('seed')
+const jobs = readNumber('jobs', values.jobs) ?? defaultJobs
+const chosenSeed = readNumber('seed', values.seed)
 
 const tests = readTestFiles()
 const misspelt = positionals.find((part) => selectTests(tests, 'soak', [part]).length === 0)
@@ -28,9 +36,3 @@ await runInParallel(files, jobs, async (file) => {
 })
 console.log(`${counts.passed} passed, ${counts.failed} failed`)
 if (counts.failed > 0) process.exitCode = 1
-
-function readNumber(flag: 'jobs' | 'seed'): number | undefined {
-  const text = values[flag]
-  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) fail(`--${flag} must be a whole number above 0`)
-  return text === undefined ? undefined : Number(text)
-}

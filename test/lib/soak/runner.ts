@@ -81,6 +81,11 @@ export async function runCommand(
   return { result: code === 0 ? 'passed' : 'failed', seconds }
 }
 
+export function readNumber(flag: string, text: string | undefined): number | undefined {
+  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) fail(`--${flag} must be a whole number above 0`)
+  return text === undefined ? undefined : Number(text)
+}
+
 export function fail(message: string): never {
   console.error(message)
   process.exit(1)
