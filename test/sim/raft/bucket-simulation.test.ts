@@ -187,7 +187,7 @@ test('two servers keep their leader while the bucket is away, and one alone step
   assert.equal(sim.oracle.counts.leaders, leaders)
   follower.powerOff()
   // The leader counts these seconds on its own clock, which may be slow.
-  await scene.acknowledgedWithin(15_000 / (1 - sim.world.skewPercent / 100))
+  await scene.acknowledgedWithin(15_000 / leader.clockRate)
   assert.ok(!leader.leads)
 })
 

@@ -19,6 +19,8 @@ import { DiskLog, SimulatedDisk } from './simulated-disk.js'
 export class SimulatedMember {
   readonly id: MemberId
   readonly isWitness: boolean
+  /** The speed of the current process's clock: 1.1 runs 10% fast. */
+  clockRate = 1
   readonly #sim: SimulationContext
   readonly #disk: SimulatedDisk
   /** The last version of the bucket's object that this member has seen. It survives a crash. */
@@ -83,6 +85,7 @@ export class SimulatedMember {
     this.#checkedIndex = 0
     const { skewPercent } = sim.world
     const rate = sim.chance.between(100 - skewPercent, 101 + skewPercent) / 100
+    this.clockRate = rate
     sim.trace('start', this.id, rate)
     try {
       const driver = await this.#startDriver(rate, log, alive)
