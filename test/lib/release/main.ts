@@ -27,6 +27,8 @@ let isBuilt = false
 requireSandbox()
 requireCommit()
 const report = loadReport()
+if (chosenSeed !== undefined && report.steps[0]?.seed !== chosenSeed)
+  fail(`${reportPath} was started with another seed: omit --seed to resume it, or delete it`)
 mkdirSync(directory, { recursive: true })
 save(report)
 await runSteps(report, { jobs: defaultJobs, run, save, nowSeconds: () => process.uptime() })
