@@ -102,7 +102,10 @@ await pipeline(
 clearInterval(redraw)
 progress?.erase()
 process.exitCode = counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1
-process.on('exit', () => {
+// Not in a handler of `exit`: Node.js would drop what does not fit into the pipe of a slow reader.
+printSummary()
+
+function printSummary() {
   const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, progress === undefined ? 10 : 0)
   for (const [file, seconds] of slowest) console.log(`${seconds.toFixed(1)} s  ${file}`)
   for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
@@ -111,7 +114,7 @@ process.on('exit', () => {
   const { passed, failed, skipped, 'known fault': knownFaults } = counts
   console.log(`Known faults (todo), counted as skipped: ${knownFaults}`)
   console.log(`${passed} passed, ${failed} failed, ${skipped + knownFaults} skipped`)
-})
+}
 
 function count({ data: { nesting, name, file, details, skip }, verdict }) {
   if (verdict !== undefined) counts[verdict]++
