@@ -62,8 +62,6 @@ const firstPaths = [
   'unit/routes/',
   'e2e/cluster/workers.',
   'unit/',
-  'e2e/docs/promises/',
-  'e2e/apps/',
   'e2e/network/isolation/',
   'e2e/dashboard/dashboard.',
   'e2e/deploy/deploy.',
