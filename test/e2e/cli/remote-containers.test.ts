@@ -98,6 +98,7 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       '-c',
       `yes | ${exec} web sh -c 'seq 100000; exit 7' | tail -n 1; echo \${PIPESTATUS[1]}
         ${exec} web yes | head -n 1; echo \${PIPESTATUS[0]}
+        ${exec} web killall yes # As in Docker, it outlives its client, and would keep a core busy.
         seq 100000 | gzip | ${exec} web cat | gunzip | tail -n 1
         A=inherited ${exec} -e A -e UNSET web sh -c 'echo $A \${UNSET-unset} >&2'
         ${exec} web missing >/dev/null 2>&1; echo $?`,
