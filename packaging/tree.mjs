@@ -45,7 +45,7 @@ case $1 in witness|sim|ui) skep_flags=;; *) skep_flags='--no-memory-reducer --v8
 )
 
 /** Runs at the installation, because compiled code depends on the processor. */
-const fillCompileCache = `#!/bin/sh
+export const fillCompileCache = `#!/bin/sh
 # Compiles each bundle of skep, which saves every user a part of each command's time.
 prefix=$(dirname "$(readlink -f "$0")")/..
 umask 022
@@ -68,7 +68,7 @@ services:
 END
 for command in --help ps logs 'exec web true' 'config --quiet' deploy down 'volume ls'; do
   # The cache gets the functions that have run, even if the command fails for lack of a daemon.
-  env -i PATH="$PATH" DOCKER_HOST=unix:///dev/null SKEP_FILL_COMPILE_CACHE=1 \\
+  env -i PATH="$PATH" DOCKER_HOST=unix:///dev/null SKEP_COMPILE_CACHE="$PWD" SKEP_FILL_COMPILE_CACHE=1 \\
     "$prefix/dist/bin/skep.js" $command >/dev/null 2>&1
 done
 rm compose.yaml

@@ -6,6 +6,9 @@
 //   --name PATTERN   runs only the tests whose names match
 //   --build-only     only compiles and downloads what the runner needs
 //   --out DIR        the directory for compiled files (default dist)
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { spec } from 'node:test/reporters'
@@ -66,6 +69,8 @@ if (!isApart) {
   process.exit(await runApart(process.argv.slice(1), { namespaces, keep, runtime }))
 }
 
+if (tier === 'system') await useCompileCache()
+
 const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
 const { runFiles } = await import(join(root, 'lib/runner/run-files.js'))
 const { Progress } = await import(join(root, 'lib/runner/progress.js'))
@@ -104,6 +109,18 @@ progress?.erase()
 process.exitCode = counts.failed === 0 && (counts.passed > 0 || tier !== 'soak') ? 0 : 1
 // Not in a handler of `exit`: Node.js would drop what does not fit into the pipe of a slow reader.
 printSummary()
+
+/** Compiles `skep` as the package's installation does. That saves a tenth of a second in each of a thousand commands. */
+async function useCompileCache() {
+  const { fillCompileCache } = await import('../packaging/tree.mjs')
+  const prefix = join(tmpdir(), 'skep-installation')
+  const script = join(prefix, 'bin/fill-compile-cache')
+  mkdirSync(join(prefix, 'bin'), { recursive: true })
+  symlinkSync(resolve(out), join(prefix, 'dist'))
+  writeFileSync(script, fillCompileCache, { mode: 0o755 })
+  execFileSync(script)
+  process.env.SKEP_COMPILE_CACHE = join(prefix, 'compile-cache')
+}
 
 function printSummary() {
   const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, progress === undefined ? 10 : 0)
