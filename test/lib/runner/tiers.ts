@@ -72,7 +72,6 @@ const firstPaths = [
   'e2e/docs/readme',
   'e2e/access/socket-mounts',
   'e2e/engine/spawn',
-  'e2e/network/standalone',
   'e2e/access/users.',
 ]
 
