@@ -7,7 +7,7 @@
 //   --build-only     only compiles and downloads what the runner needs
 //   --out DIR        the directory for compiled files (default dist)
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
@@ -119,7 +119,10 @@ async function useCompileCache() {
   symlinkSync(resolve(out), join(prefix, 'dist'))
   writeFileSync(script, fillCompileCache, { mode: 0o755 })
   execFileSync(script)
-  process.env.SKEP_COMPILE_CACHE = join(prefix, 'compile-cache')
+  const cache = join(prefix, 'compile-cache')
+  // The script ignores the failures of its commands.
+  if (readdirSync(cache).length === 0) fail('fill-compile-cache compiled nothing: see packaging/tree.mjs')
+  process.env.SKEP_COMPILE_CACHE = cache
 }
 
 function printSummary() {
