@@ -12,7 +12,7 @@ import type { Node, TableName } from '../objects.js'
  */
 
 /** The highest cluster version that this build supports. */
-export const latestClusterVersion: number = 3
+export const latestClusterVersion: number = 4
 
 /**
  * A feature that a cluster version has added. The swarm refuses its tables, writes and labels until the cluster version

@@ -25,6 +25,13 @@ export interface PairState {
   readonly sync: 'off' | 'starting' | 'on'
   /** The node with the standby's files that `sync` is about. */
   readonly standbyNodeId?: string | undefined
+  /**
+   * When a restore last replaced the primary's files. Absent if none has since the pair was created. The replicas mark
+   * their files with this time, and a standby with another mark copies the database again.
+   */
+  readonly historyMs?: number | undefined
+  /** Set from the moment at which the swarm's state went back, until the replicas have shown which is the primary. */
+  readonly isUnconfirmed?: true | undefined
 }
 
 export type PairSlot = 1 | 2
