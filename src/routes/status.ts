@@ -39,7 +39,6 @@ import { describeCronState } from './services/cron.js'
 import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
 import { toOutcome } from '../model/stacks/deployment.js'
-import { describeStandbys } from './standbys.js'
 
 /** Loaded on first use, because only managers need this code. */
 const loadProblems = () => import('../manager/problems/index.js')
@@ -72,7 +71,9 @@ export function registerStatusRoutes(app: FastifyInstance, { backend, env }: Rou
       return awaitedNodeIds.length === 0 ? state : { ...state, awaitedNodeIds }
     })
     const drills = describeDrills(view, services, env.nowMs())
-    const standbys = describeStandbys(view, services, hasLeader)
+    const standbys = services.flatMap((service) =>
+      facts.parts.flatMap((part) => part.standbyStatus?.(facts, service) ?? []),
+    )
     const managers = countManagers(manager)
     const downNodes = listNodes(view, 'down')
     const disconnectedNodes = listNodes(view, 'disconnected')

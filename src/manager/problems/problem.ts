@@ -5,6 +5,7 @@ import type { Node, Service } from '../../model/objects.js'
 import type { ProblemKind, RemedyKind } from '../../model/problems/problem-kinds.js'
 import type { Argv } from '../../model/text/shell.js'
 import type { SiteState } from '../../model/services/sites.js'
+import type { StandbyStatus } from '../../model/services/standby.js'
 import type { View } from '../../store/schema.js'
 
 export interface Remedy {
@@ -51,6 +52,7 @@ export interface ProblemPart {
   findInSwarm?(facts: ProblemFacts): Findings
   findInService?(facts: ProblemFacts, service: Service): Findings
   siteStates?(facts: ProblemFacts, service: Service): readonly SiteState[]
+  standbyStatus?(facts: ProblemFacts, service: Service): StandbyStatus | undefined
 }
 
 /** The input from which a manager finds problems. */

@@ -22,3 +22,19 @@ export function withStandbyReplica(spec: ServiceSpec, before: ServiceSpec | unde
   if (hasStandby(spec.Labels)) return replicas === 1 ? scale(2) : spec
   return replicas === 2 && hasStandby(before?.Labels) ? scale(1) : spec
 }
+
+/** A database with a standby, as the status shows it. `StandbyStateSchema` describes the fields. */
+export interface StandbyStatus {
+  readonly serviceName: string
+  readonly generation: number
+  readonly isProtected: boolean
+  readonly reason?: string
+  readonly primary: ReplicaPlace
+  readonly standby: ReplicaPlace
+}
+
+interface ReplicaPlace {
+  readonly replica: string
+  readonly hostname?: string
+  readonly taskId?: string
+}

@@ -10,7 +10,7 @@ import { parseSchedule } from '../../../model/services/schedule.js'
 import type { View } from '../../../store/store.js'
 import { listBackupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
 import { listRestoreAttempts, listFittingNodes } from './writes.js'
-import { hasQuorumWithout } from '../../../manager/policy/standby.js'
+import { hasQuorumWithout } from '../../../manager/policy/quorum.js'
 
 /**
  * The rules of the label `skep.failover`, which restores a replica's last backup on another node when its node is lost.

@@ -1,6 +1,5 @@
 // Refuses the specs with `skep.standby` that could not work, or would lose writes.
 import { posix } from 'node:path'
-import { findPairHostname, listPairCopies } from '../../../manager/policy/standby.js'
 import { wrongState } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
 import { badLabel } from '../../../model/labels/index.js'
@@ -12,7 +11,9 @@ import { isLive } from '../../../model/tasks/task-predicates.js'
 import { findDatabaseMount } from '../../../model/volumes/database-mounts.js'
 import { buildReplicaIdentity } from '../../../model/volumes/local-volumes.js'
 import type { Tx, View } from '../../../store/store.js'
-import { isOwnOverlay, retireStandby, writeRoles } from './pairs.js'
+import { findPairHostname, listPairCopies } from './lookup.js'
+import { isOwnOverlay } from './members.js'
+import { retireStandby, writeRoles } from './pairs.js'
 
 /** The first version of PostgreSQL with `wal_keep_size`, and in which a standby changes its primary without a restart. */
 const oldestMajor = 13

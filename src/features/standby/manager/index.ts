@@ -1,6 +1,7 @@
 import type { ManagerPart } from '../../../manager/part.js'
 import { admitStandby, warnOfScaling } from './admit.js'
 import { findStandbyProblems } from './problems.js'
+import { describePair } from './protection.js'
 import { createStandbyLoop } from './standby-loop.js'
 
 export const standbyOnManager: ManagerPart = {
@@ -8,4 +9,5 @@ export const standbyOnManager: ManagerPart = {
   admitService: admitStandby,
   updateWarnings: warnOfScaling,
   findInService: findStandbyProblems,
+  standbyStatus: describePair,
 }

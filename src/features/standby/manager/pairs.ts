@@ -1,69 +1,15 @@
-// Reads a pair's two replicas from the store, and writes what the core must know about them.
+// Writes what the core must know about a pair's two replicas.
 import { switchTo } from '../../../manager/data/choices.js'
 import { findCopy, markCopyOld } from '../../../manager/data/copies.js'
-import { isDownOrRemoved } from '../../../manager/data/leases.js'
-import { findPairService, findPairTask, listPairCopies } from '../../../manager/policy/standby.js'
-import { withoutPrefix } from '../../../model/networks/ip.js'
-import type { DatabaseRole, PairSlot, StandbyPair, Task } from '../../../model/objects.js'
+import type { DatabaseRole, StandbyPair, Task } from '../../../model/objects.js'
 import { hasStandby, otherSlot } from '../../../model/services/standby.js'
-import {
-  isDead,
-  isLive,
-  isMarkedForRemoval,
-  isRunning,
-  mayRun,
-} from '../../../model/tasks/task-predicates.js'
+import { isDead, isLive, isMarkedForRemoval, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
-import { isUnconfirmed, listTaskMounts, replicaName } from '../../../model/volumes/local-volumes.js'
+import { listTaskMounts, replicaName } from '../../../model/volumes/local-volumes.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { DatabaseReport } from '../calls.js'
-import type { PairMember, Members } from './decide.js'
-
-export type ReportOf = (taskId: string | undefined) => DatabaseReport | undefined
-
-/** Lists the tasks whose containers take orders, or soon will. */
-export function listSupervisedTasks(view: View, name: string): readonly Task[] {
-  return view.tasks
-    .by('service', findPairService(view, name)?.id)
-    .filter(({ serviceAnnotations }) => hasStandby(serviceAnnotations.labels))
-    .filter((task) => mayRun(task) && task.status.state >= TaskState.Ready)
-    .filter((task) => task.desiredState !== TaskState.Ready)
-}
-
-export function readMembers(view: View, { id, primarySlot }: StandbyPair, reportOf: ReportOf): Members {
-  return {
-    primary: readMember(view, id, primarySlot, reportOf),
-    standby: readMember(view, id, otherSlot(primarySlot), reportOf),
-  }
-}
-
-function readMember(view: View, name: string, slot: PairSlot, reportOf: ReportOf): PairMember {
-  const task = findPairTask(view, name, slot)
-  const copies = listPairCopies(view, name, slot)
-  // A move also locks the data, but the standby should take over meanwhile.
-  const isHeld = copies.some((copy) => isUnconfirmed(copy) || (copy.lock && copy.lock.kind !== 'move'))
-  const [address] = task?.networks.find(({ networkId }) => isOwnOverlay(view, networkId))?.addresses ?? []
-  return {
-    task: isHeld ? 'held' : describeTask(view, task),
-    dataNodeId: copies[0]?.nodeId,
-    report: reportOf(task?.id),
-    address: address && withoutPrefix(address),
-  }
-}
-
-function describeTask(view: View, task: Task | undefined): PairMember['task'] {
-  if (task === undefined || !isLive(task) || isDead(task)) return 'leaving'
-  // A task without a node either waits for its data's node, or has only just been created.
-  if (task.nodeId === undefined) return task.status.err ? 'leaving' : 'starting'
-  if (isDownOrRemoved(view, task.nodeId)) return 'leaving'
-  return isRunning(task) || task.restart !== undefined ? 'running' : 'starting'
-}
-
-/** Whether containers on different nodes reach each other in this network. */
-export function isOwnOverlay(view: View, networkId: string | undefined): boolean {
-  const { Driver = 'overlay', Ingress = false } = view.networks.get(networkId)?.spec ?? { Driver: 'none' }
-  return Driver === 'overlay' && !Ingress
-}
+import { findPairService, findPairTask, listPairCopies } from './lookup.js'
+import type { ReportOf } from './members.js'
 
 /** Gives each task its `databaseRole`, from which the core builds DNS, load balancing and the order of updates. */
 export function writeRoles(tx: Tx, pair: StandbyPair, reportOf: ReportOf): void {

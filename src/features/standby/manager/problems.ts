@@ -1,10 +1,4 @@
 import {
-  explainUnprotected,
-  findPairHostname,
-  findPairTask,
-  listPairCopies,
-} from '../../../manager/policy/standby.js'
-import {
   blameDownNode,
   problemId,
   type Findings,
@@ -19,6 +13,8 @@ import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { hasStandby } from '../../../model/services/standby.js'
 import { isServing } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/store.js'
+import { findPairHostname, findPairTask, listPairCopies } from './lookup.js'
+import { explainUnprotected } from './protection.js'
 
 /** Reports a database that is not protected now, and the files that its former primaries have left. */
 export function findStandbyProblems({ view }: ProblemFacts, service: Service): Findings {

@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { sleep } from '../../../env/env.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import type { ManagerContext } from '../../../manager/part.js'
-import { findPairService, findPairTask, listPairCopies } from '../../../manager/policy/standby.js'
 import { SwarmError } from '../../../model/errors.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import type { PairSlot, ReplicaNote, StandbyPair, Task } from '../../../model/objects.js'
@@ -12,7 +11,9 @@ import type { Tx, View } from '../../../store/store.js'
 import { standbyCalls, type DatabaseReport } from '../calls.js'
 import { createPair } from './admit.js'
 import { decide, missesPrimary, planOrder } from './decide.js'
-import { adoptOldCopy, listSupervisedTasks, readMembers, retireStandby, writeRoles } from './pairs.js'
+import { findPairService, findPairTask, listPairCopies } from './lookup.js'
+import { listSupervisedTasks, readMembers } from './members.js'
+import { adoptOldCopy, retireStandby, writeRoles } from './pairs.js'
 
 const retryMs = 250
 /** A container takes a moment to report an order that it has got. */

@@ -1,0 +1,73 @@
+// Says whether a database would survive the loss of a server, for the status.
+import { hasQuorumWithout } from '../../../manager/policy/quorum.js'
+import type { ProblemFacts } from '../../../manager/problems/problem.js'
+import { fieldGroup } from '../../../model/field-group.js'
+import { getHostname, type PairSlot, type Service, type StandbyPair } from '../../../model/objects.js'
+import { hasStandby, otherSlot, type StandbyStatus } from '../../../model/services/standby.js'
+import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import type { View } from '../../../store/store.js'
+import { findPairHostname, findPairTask, listPairCopies } from './lookup.js'
+
+/** See `ProblemPart.standbyStatus`. Without a leader, no database is protected. */
+export function describePair({ view, hasLeader }: ProblemFacts, service: Service): StandbyStatus | undefined {
+  const { Name: serviceName, Labels } = service.spec
+  const pair = view.standbyPairs.get(serviceName)
+  if (pair === undefined || !hasStandby(Labels)) return undefined
+  const describe = (slot: PairSlot) => ({
+    replica: `${serviceName}.${slot}`,
+    ...fieldGroup({
+      hostname: findPairHostname(view, serviceName, slot),
+      taskId: findPairTask(view, serviceName, slot)?.id,
+    }),
+  })
+  const reason = hasLeader ? explainUnprotected(view, pair) : 'the swarm has no leader'
+  return {
+    serviceName,
+    generation: pair.generation,
+    isProtected: reason === undefined,
+    ...fieldGroup({ reason }),
+    primary: describe(pair.primarySlot),
+    standby: describe(otherSlot(pair.primarySlot)),
+  }
+}
+
+/** Says why the loss of either node would stop the database's writes. Undefined if it is protected. */
+export function explainUnprotected(view: View, pair: StandbyPair): string | undefined {
+  const { id, generation, primarySlot, isPromoting, sync } = pair
+  if (generation === 0) return 'it waits until both replicas have started, and at most one has a database'
+  const standbySlot = otherSlot(primarySlot)
+  const describe = (role: string, slot: PairSlot) => {
+    const hostname = findPairHostname(view, id, slot)
+    return `its ${role}${hostname === undefined ? '' : ` on ${hostname}`}`
+  }
+  for (const [role, slot] of [
+    ['primary', primarySlot],
+    ['standby', standbySlot],
+  ] as const) {
+    const trouble = describeTrouble(view, pair, slot)
+    if (trouble !== undefined) return `${describe(role, slot)} ${trouble}`
+  }
+  if (isPromoting) return `${describe('standby', primarySlot)} is taking over`
+  if (sync !== 'on') return `${describe('standby', standbySlot)} is not in sync yet`
+  return explainMissingQuorum(view, pair)
+}
+
+function describeTrouble(view: View, { id, notes }: StandbyPair, slot: PairSlot): string | undefined {
+  const task = findPairTask(view, id, slot)
+  const { fault, isCloning } = notes?.find((note) => note.slot === slot) ?? {}
+  if (task === undefined || !isLive(task) || task.status.state < TaskState.Starting) return 'does not run'
+  if (view.nodes.get(task.nodeId)?.status.state !== 'ready') return 'does not answer'
+  if (listPairCopies(view, id, slot).length === 0) return "has no data on its node's own disk"
+  if (fault !== undefined) return `has a fault: ${fault}`
+  if (isCloning) return 'is copying the database'
+  return isRunning(task) ? undefined : 'is starting'
+}
+
+/** Only a leader can promote the standby, or let the primary go on without it. */
+function explainMissingQuorum(view: View, { id }: StandbyPair): string | undefined {
+  const node = ([1, 2] as const)
+    .flatMap((slot) => view.nodes.get(findPairTask(view, id, slot)?.nodeId) ?? [])
+    .find((node) => !hasQuorumWithout(view, node.id))
+  return node && `without ${getHostname(node)}, too few managers would be left to elect a leader`
+}
