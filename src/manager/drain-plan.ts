@@ -14,7 +14,6 @@ import { SwarmError, wrongState } from '../model/errors.js'
 import {
   listTaskMounts,
   isTemplate,
-  parseServiceName,
   parseVolumeName,
   replicaName,
   volumeKey,
@@ -38,13 +37,15 @@ import {
   runsOnlyOnce,
 } from '../model/tasks/task-predicates.js'
 import { TaskState } from '../model/tasks/task-state.js'
-import { findCopy, getCopyHostname, listTasksUsing } from './data/copies.js'
+import { findCopy, findReplicaService, getCopyHostname, listTasksUsing } from './data/copies.js'
 import { slotKey } from '../store/index-keys.js'
 import { findActiveMove } from './data/moves.js'
+import type { ManagerPart } from './part.js'
+import { isActivePassive } from '../model/services/active-passive.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import type { TimedView, View } from '../store/store.js'
-import { findPairHostname } from './policy/standby.js'
-import { otherSlot } from '../model/services/standby.js'
+
+type DrainContext = TimedView & { readonly parts?: readonly ManagerPart[] }
 
 interface DrainPlan {
   readonly tasks: readonly Forecast[]
@@ -105,15 +106,23 @@ export class DrainPlanner {
   readonly #assumed: Task[] = []
   /** The bytes that the moves planned so far bring to each node, by node ID. */
   readonly #reserved = new Map<string, number>()
+  readonly #parts: readonly ManagerPart[]
   readonly #getCallee: CalleeOf | undefined
   #load: ClusterLoad | undefined
 
   /**
    * @param getCallee lets the planner ask the nodes to check each move. Without it, the plan relies on the store alone.
    */
-  constructor(env: Env, { view, clock }: TimedView, node: Node, signal: AbortSignal, getCallee?: CalleeOf) {
+  constructor(
+    env: Env,
+    { view, clock, parts = [] }: DrainContext,
+    node: Node,
+    signal: AbortSignal,
+    getCallee?: CalleeOf,
+  ) {
     this.#getCallee = getCallee
     this.#env = env
+    this.#parts = parts
     this.#store = { view, clock }
     this.#view = view
     this.#node = node
@@ -123,9 +132,9 @@ export class DrainPlanner {
   async plan(movesData: boolean): Promise<DrainPlan> {
     const moves: Move[] = []
     const obstacles: Obstacle[] = []
-    // A database with a standby switches over instead.
+    // An active-passive service switches over instead.
     const isPaired = ({ users }: LocalVolume) =>
-      users.every((replica) => this.#view.standbyPairs.get(parseServiceName(replica)) !== undefined)
+      users.every((replica) => isActivePassive(findReplicaService(this.#view, replica)?.spec.Labels))
     const copies = (movesData ? listCopiesInUse(this.#view, this.#node.id) : []).filter(
       (copy) => !isPaired(copy),
     )
@@ -151,17 +160,12 @@ export class DrainPlanner {
       if (!isActiveTask(task) || task.serviceId === undefined) continue
       const forecast = await this.#forecast(task, moves)
       tasks.push(forecast)
-      if (forecast.hostnames.length === 0 && !this.#mayContinueElsewhere(task)) lost.push(task)
+      // Another node may take the task once it has released its cluster volumes.
+      if (forecast.hostnames.length === 0 && task.assignment?.volumes === undefined) lost.push(task)
     }
     tasks.sort((a, b) => a.taskName.localeCompare(b.taskName))
     const outage = forecastOutage(this.#view, lost)
     return { tasks, ...(outage !== undefined && { outage }) }
-  }
-
-  /** Whether a standby takes over, or another node may once the task has released its cluster volumes. */
-  #mayContinueElsewhere(task: Task): boolean {
-    const pair = this.#view.standbyPairs.get(task.serviceAnnotations.name)
-    return pair?.sync === 'on' || task.assignment?.volumes !== undefined
   }
 
   /**
@@ -322,13 +326,8 @@ export class DrainPlanner {
       reason,
       hostnames,
     })
-    const pair = this.#view.standbyPairs.get(task.serviceAnnotations.name)
-    if (pair !== undefined) {
-      if (task.slot !== pair.primarySlot) return forecast('wait', 'its primary goes on without it')
-      if (pair.sync !== 'on') return forecast('be stranded', 'its standby is not in sync')
-      const hostname = findPairHostname(this.#view, pair.id, otherSlot(pair.primarySlot))
-      return forecast('wait', `its standby on ${hostname} takes over`)
-    }
+    const [special] = this.#parts.flatMap((part) => part.forecastDeparture?.(this.#view, task) ?? [])
+    if (special !== undefined) return forecast(special.outcome, special.reason)
     const findMove = (user: Task) => moves.find(({ users }) => users.includes(replicaName(user)))
     const { volumes = [], targets: [target] = [] } = findMove(task) ?? {}
     const reported = this.#listFilesLeftBehind(task, volumes)

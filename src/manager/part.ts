@@ -6,7 +6,7 @@ import type { Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { BackupSet } from '../model/backups/backup-sets.js'
-import type { Node, StackCopyTerms } from '../model/objects.js'
+import type { Node, StackCopyTerms, Task } from '../model/objects.js'
 import type { Traffic } from '../model/services/sites.js'
 import type { ServiceSpec, Spec } from '../model/spec/index.js'
 import type { Store, View } from '../store/store.js'
@@ -55,6 +55,8 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   ): { readonly stack: StackSpec; readonly notes: readonly string[] } | undefined
   /** Returns the `Warnings` of a service update. Docker's clients show them, but do not read the status. */
   updateWarnings?(view: View, spec: ServiceSpec): readonly string[]
+  /** Says what a drain does to a task that the feature manages. Undefined leaves the forecast to the core. */
+  forecastDeparture?(view: View, task: Task): DepartureForecast | undefined
   /** Asks the proxies for the traffic of these services in the last minute. */
   readTraffic?(view: View, getCallee: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
   /** Supplies the HTTP routes and certificates that nodes need for the reverse proxy. */
@@ -81,6 +83,12 @@ export interface ManagerDisk {
   read(name: string): string | undefined
   /** Replaces a file atomically. */
   write(name: string, content: string): Promise<void>
+}
+
+export interface DepartureForecast {
+  /** With `be stranded`, `skep drain` refuses. */
+  readonly outcome: 'wait' | 'be stranded'
+  readonly reason: string
 }
 
 export interface SiteTraffic {

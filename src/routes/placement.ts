@@ -33,9 +33,15 @@ export function registerPlacementRoutes(app: FastifyInstance, context: RouteCont
   })
   serve(app, drainPlanOperation, async ({ access, params, query }, reply) => {
     const getCallee = query.askNodes ? (id: string) => context.backend.swarm.getCallee(id) : undefined
-    const { view, clock } = await access.manager()
+    const { view, clock, parts } = await access.manager()
     const { DrainPlanner } = await import('../manager/drain-plan.js')
-    const planner = new DrainPlanner(env, { view, clock }, findNode(view, params.id), closing, getCallee)
+    const planner = new DrainPlanner(
+      env,
+      { view, clock, parts },
+      findNode(view, params.id),
+      closing,
+      getCallee,
+    )
     return sendJson(reply, await planner.plan(query.moveData))
   })
   serveWithPlan(

@@ -3,6 +3,7 @@ import { fullVisibility, type Visibility } from '../model/access/visibility.js'
 import {
   clusterVersion,
   copyStateFeature,
+  replicaRolesFeature,
   features,
   requireFeature,
 } from '../model/cluster/cluster-version.js'
@@ -17,6 +18,7 @@ import {
   type Tables,
   type Task,
 } from '../model/objects.js'
+import { downgradeTaskPatch, hasReplicaRole } from '../model/old-formats/replica-roles.js'
 import { downgradeCopyPatch } from '../model/old-formats/volumes.js'
 import type { Action, NewObject, Patch, TableAction } from './action.js'
 import { evaluate, mustBeNew, put, singular, type Change } from './apply.js'
@@ -117,6 +119,8 @@ export class Draft {
     let written: object = upgradePatch ? { ...upgradePatch, ...fields } : fields
     if (table === 'localVolumes' && clusterVersion(this.tx) < copyStateFeature.since)
       written = downgradeCopyPatch(written)
+    if (hasReplicaRole(written) && clusterVersion(this.tx) < replicaRolesFeature.since)
+      written = downgradeTaskPatch(written)
     for (const [field, value] of Object.entries(written)) {
       if (value === undefined) unset.push(field)
       else set[field] = value

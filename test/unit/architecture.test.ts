@@ -233,6 +233,38 @@ test('only the module for releases knows where they are stored', () => {
   assert.deepEqual(found, [])
 })
 
+test('the core asks general facts about a replica, and never whether it is a standby', () => {
+  const mayKnow = [
+    'features',
+    // These define, convert or protect the stored formats and the API's.
+    'model/objects.ts',
+    'model/objects/standby.ts',
+    'model/objects/tables.ts',
+    'model/services/standby.ts',
+    'model/labels/table.ts',
+    'model/cluster/cluster-version.ts',
+    'model/old-formats',
+    'store/schema.ts',
+    'routes/schema',
+    'manager/access/changes.ts',
+    'manager/access/restricted-view.ts',
+    'manager/deployer-rules/label-rules.ts',
+    // The DNS monitor has a standby of its own.
+    'worker/dataplane/dns',
+  ]
+  // These pass on what the feature says in the status, or show it.
+  const mayShow = ['manager/problems/problem.ts', 'routes/status.ts', 'cli/status', 'cli/exec/container.ts']
+  const asks = /standbyPairs|(has|is)Standby|skep\.standby|standbyLabel/
+  const found = files
+    .map((file) => relative(src, file))
+    .filter((file) => !mayKnow.some((path) => isIn(path, file)))
+    .filter((file) => {
+      const banned = mayShow.some((path) => isIn(path, file)) ? asks : /standby|primarySlot|databaseRole/i
+      return banned.test(readFileSync(join(src, file), 'utf8'))
+    })
+  assert.deepEqual(found, [])
+})
+
 test('the functions about releases, updates and deployments have distinct names', () => {
   const isOfSubject =
     /^(model\/services|manager\/(releases|policy|orchestrator|deployments|control\/services))\//

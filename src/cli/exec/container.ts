@@ -9,7 +9,7 @@ import type { TaskResponse } from '../../routes/schema/types.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { findServiceToEnter, listNamedServices } from '../names/index.js'
 import { containerName, listTasks, newestFirst } from '../../deploy/tasks.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 
 interface Choice {
   /** The slot of the replica. */
@@ -41,8 +41,8 @@ export async function findContainers(
   const inState = (state: TaskResponse['Status']['State']) =>
     tasks.filter(({ DesiredState, Status }) => DesiredState === 'running' && Status.State === state)
   const running = [...inState('running'), ...inState('starting')]
-  // A standby is read-only and may be behind, so only `--index` and `--node` lead there.
-  const needsPrimary = hasStandby(labels) && index === undefined && node === undefined
+  // A passive replica is read-only and may be behind, so only `--index` and `--node` lead there.
+  const needsPrimary = isActivePassive(labels) && index === undefined && node === undefined
   if (needsPrimary && running.length > 0) return [await findPrimaryContainer(api, name, running)]
   const chosen =
     running.length === 0 && copy !== undefined ? await lastTasks(api, name, tasks, copy) : running

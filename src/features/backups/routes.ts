@@ -65,7 +65,7 @@ import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 import { dryRunFeature, requireFeature } from '../../model/cluster/cluster-version.js'
-import { isStandbyReplica } from '../../manager/policy/standby.js'
+import { isStandbyReplica } from '../../model/services/standby.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function registerBackupRoutes(

@@ -28,6 +28,7 @@ import {
   type Service,
   type VolumeMove,
 } from '../../model/objects.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { getPlacement } from '../policy/placement.js'
 import { argv } from '../../model/text/shell.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
@@ -252,9 +253,9 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
     (replica) => hasSlot(replica) && !arriving.includes(replica) && !isMerged(replica),
   )
   if (resident === undefined) return
-  if (view.standbyPairs.get(parseServiceName(resident)) !== undefined)
+  if (isActivePassive(findReplicaService(view, resident)?.spec.Labels))
     throw wrongState(
-      `${resident} has its copy of the database on ${getHostname(target)}, and a primary and its standby need two nodes: choose a third`,
+      `${resident} has its copy of the database on ${getHostname(target)}, and its replicas need two nodes: choose a third`,
     )
   throw errorWithRemedies(
     'FailedPrecondition',

@@ -45,10 +45,10 @@ import {
   isMissing,
   listTasksUsing,
 } from './copies.js'
-import { hasStandby, standbyLabel } from '../../model/services/standby.js'
-import { isPrimaryReplica } from '../policy/standby.js'
+import { findActivePassiveLabel } from '../../model/services/active-passive.js'
 import { setKeptState } from './kept-volumes.js'
 import { listCopiesToRead, wantsOneCopy } from './locations.js'
+import { findActiveReplica } from './mirrors.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { listDroppedMounts, leaveMounts } from './services.js'
@@ -99,7 +99,7 @@ export function useCopy(
     throw wrongState(
       `${resident} has its own data in ${volumeKey(target)} on ${target.hostname}: choose another node`,
     )
-  mustKeepPrimary(tx, others)
+  for (const source of others) mustKeepOrigin(tx, source)
   const oldSinceMs = known && getOldSinceMs(known)
   // The node may be writing `oldSinceMs` into the directory's marker right now. So record the marker with that field
   // too, or the node would refuse the directory afterwards.
@@ -110,19 +110,14 @@ export function useCopy(
   return { former: sources.map(toNodeRef), ...(oldSinceMs !== undefined && { oldSinceMs }) }
 }
 
-/** Refuses to switch a primary to another copy, which would lack acknowledged commits. */
-function mustKeepPrimary(view: View, sources: readonly LocalVolume[]): void {
-  const primary = sources
-    .filter((copy) => !isMissing(view, copy))
-    .flatMap(({ users }) => users)
-    .find(
-      (replica) =>
-        hasStandby(findReplicaService(view, replica)?.spec.Labels) && isPrimaryReplica(view, replica),
-    )
-  if (primary !== undefined)
-    throw wrongState(
-      `${primary} is a primary, and would lose its newer commits: to give it other files, remove the label ${standbyLabel} first`,
-    )
+/** Refuses to switch an active replica to another copy, which would lack acknowledged writes. */
+function mustKeepOrigin(view: View, copy: LocalVolume): void {
+  const replica = isMissing(view, copy) ? undefined : findActiveReplica(view, copy)
+  const label = replica && findActivePassiveLabel(findReplicaService(view, replica)?.spec.Labels)
+  if (label === undefined) return
+  throw wrongState(
+    `${replica} is a primary, and would lose its newer commits: to give it other files, remove the label ${label} first`,
+  )
 }
 
 /** Returns the copies whose replicas should switch to `target`, which is undefined if the store has no record of it. */

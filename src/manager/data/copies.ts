@@ -100,7 +100,7 @@ export function wasRemoved(view: View, volume: VolumeName, replica: string): boo
 export function markCopyOld(tx: Tx, copy: LocalVolume): void {
   const sinceMs = getOldSinceMs(copy) ?? tx.nowMs
   const state: CopyState = copy.state?.kind === 'old' ? copy.state : { kind: 'old', sinceMs }
-  tx.update('localVolumes', copy.id, { users: [], state, lock: undefined })
+  tx.update('localVolumes', copy.id, { users: [], activeReplica: undefined, state, lock: undefined })
 }
 
 /**
@@ -131,6 +131,7 @@ export function handOver(
   return tx.update('localVolumes', target.id, {
     users: [...new Set(copies.flatMap(({ users }) => users))],
     mountedBy: [...mounts.values()],
+    activeReplica: copies.find((copy) => copy.activeReplica)?.activeReplica,
     marker,
     failedInit: failed?.failedInit,
     lastChange: sameData.find((copy) => copy.lastChange)?.lastChange,

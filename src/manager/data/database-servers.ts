@@ -9,11 +9,11 @@ import { findDatabaseMount, type DatabaseMount } from '../../model/volumes/datab
 import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { View } from '../../store/schema.js'
+import { getPlacement } from '../policy/placement.js'
 import { findReplicaService, listCopies } from './copies.js'
 import { isDownOrRemoved } from './leases.js'
 import { findDuplicateServices } from './locations.js'
 import { findDeclaringSpec, hasStarted, isNonLocal, wasOnShare } from './mounts.js'
-import { hasStandby } from '../../model/services/standby.js'
 
 /** The nodes on which a task must not start, because its directory there belongs to another server. */
 export interface TakenNodes {
@@ -49,9 +49,8 @@ export function findTakenNodes(view: View, task: Task, placed: (key: string) => 
   const isOnePerNode =
     mount.storage === 'per-node' ||
     isGlobal(spec) ||
-    hasStandby(task.serviceAnnotations.labels) ||
     task.spec.Placement?.MaxReplicas === 1 ||
-    spec.Labels?.['skep.volume-copies'] === 'per-node'
+    getPlacement(spec.Labels).volumeCopies === 'per-node'
 
   const some = new Map<string, DataWait>()
   for (const { nodeId, owner } of listOwners(view, task, mount)) {

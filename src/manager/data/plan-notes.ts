@@ -2,7 +2,7 @@
 // ties it to node-2`.
 import { isDeepStrictEqual } from 'node:util'
 import { listRequiredNodes } from '../../model/placement/constraint.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import {
   buildReplicaIdentity,
@@ -15,9 +15,9 @@ import {
 import { listCommonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { isStandbyCopy } from '../policy/standby.js'
 import { listCopies, getCopyHostname, findReplicaService } from './copies.js'
 import { countNeededCopies, wantsOneCopy } from './locations.js'
+import { isMirror } from './mirrors.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
 
@@ -82,7 +82,7 @@ function listNotes(
   for (const spec of services) {
     const mounts = listDataMounts(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
     if (mounts.length === 0) continue
-    if (!hasStandby(spec.Labels)) notes.push(buildTieNote(view, spec, mounts))
+    if (!isActivePassive(spec.Labels)) notes.push(buildTieNote(view, spec, mounts))
     const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
     if (spec.UpdateConfig?.Order === 'start-first' && !findDatabaseMount(buildReplicaIdentity({ spec }, 1))) {
       for (const { target } of written) notes.push({ kind: 'overlap', name: spec.Name, target })
@@ -97,10 +97,10 @@ function listNotes(
 
 function buildTieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
   const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
-  // A spec without the label `skep.standby` gives up the standby's copy.
+  // A service that is no longer active-passive gives up its mirror.
   const copies = shared
     .flatMap((mount) => listCopies(view, mount).filter(isChosen))
-    .filter((copy) => !isStandbyCopy(view, copy))
+    .filter((copy) => !isMirror(view, copy))
   const hostnames = [...new Set(copies.map((copy) => getCopyHostname(view, copy)))].sort()
   return {
     kind: 'tie',

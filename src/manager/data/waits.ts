@@ -6,14 +6,14 @@ import { describeLock } from '../../model/volumes/lock.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { AnonymousVolume, Copy, DataWait, NodeWait } from '../../model/objects.js'
 import type { RemedyKind } from '../../model/problems/problem-kinds.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { argv, quoteCommand, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { isStandbyCopy } from '../policy/standby.js'
 import { describeRestoreRemedy, findCopy, findReplicaService } from './copies.js'
 import { formatLocation } from './locations.js'
+import { isMirror } from './mirrors.js'
 
 export interface DataRemedy {
   /** An imperative in lower case, such as `bring the node back`. */
@@ -83,8 +83,11 @@ export function describeWait(
           ? `runs the same program on ${volumeKey(volume)}`
           : `has its database in ${volumeKey(volume)}, which only one server may use`
       const duplicate = findReplicaService(view, serviceName)
-      if (server === 'replica' && hasStandby(duplicate?.spec.Labels))
-        return ['the standby needs another node than its primary', { goal: 'add a node, or bring one back' }]
+      if (server === 'replica' && isActivePassive(duplicate?.spec.Labels))
+        return [
+          `each replica of ${serviceName} needs a node of its own`,
+          { goal: 'add a node, or bring one back' },
+        ]
       if (server === 'replica') {
         const scale = { goal: 'keep one replica', command: argv('docker service scale', `${serviceName}=1`) }
         return [
@@ -264,13 +267,13 @@ function suggestRestoreOrForget(view: View, copy: Copy): readonly DataRemedy[] {
   const { source } = copy
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   const command = argv('skep volume forget', source, { '--node': node })
-  if (isStandbyCopy(view, copy)) return [{ goal: 'copy the primary to another node', command }]
+  if (isMirror(view, copy)) return [{ goal: 'copy the primary to another node', command }]
   return [...suggestRestore(view, copy), { goal: 'start without the data', command }]
 }
 
-/** A standby cannot share the node of its primary. */
+/** A mirror cannot share the node of its origin. */
 const hasNowhereToMove = (view: View, copy: Copy): boolean =>
-  isStandbyCopy(view, copy) && view.nodes.unsorted().filter(({ witness }) => !witness).length < 3
+  isMirror(view, copy) && view.nodes.unsorted().filter(({ witness }) => !witness).length < 3
 
 /** Whether replicas use several copies of the volume, so that a command must say which one it means. */
 function hasOtherCopies(view: View, copy: Copy): boolean {

@@ -191,7 +191,8 @@ export function buildTaskAssignment(view: View, task: Task): AssignedTask {
     clusterMs: _cluster,
     updatedAtMs: _updated,
     specVersion: _specVersion,
-    databaseRole: _databaseRole,
+    replicaRole: _replicaRole,
+    skipsHandover: _skipsHandover,
     ...rest
   } = task
   const clusterVolumes = buildVolumeAssignment(view, task)

@@ -6,7 +6,7 @@ import type { ServiceEffect } from '../../model/stacks/effects.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../model/services/service-mode.js'
-import { hasStandby, isStandbyTask } from '../../model/services/standby.js'
+import { isActivePassive, isPassive } from '../../model/services/active-passive.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import {
   isDead,
@@ -208,8 +208,8 @@ function predictDowntime(
   needsResources: NeedsResources,
 ): Forecast['downtime'] {
   const { service } = context
-  // Only the primary serves. A database that has just got the label has no standby to take over.
-  if (hasStandby(service.spec.Labels) && restarted.some((task) => !isStandbyTask(task)))
+  // Only the active task serves. A service that has just become active-passive has no other task to take over.
+  if (isActivePassive(service.spec.Labels) && restarted.some((task) => !isPassive(task)))
     return running > 1 ? 'switchover' : 'temporary'
   // The service is down already, or some replica keeps its task.
   if (running === 0 || remaining > restarted.length) return 'none'

@@ -45,7 +45,7 @@ import { TaskWriter, tasksPerTransaction } from './write.js'
 import { isMigrating } from '../policy/completion.js'
 import type { Work } from '../loop/work.js'
 import { awaitsDependents, planStop } from './stop.js'
-import { awaitsStandby } from '../policy/standby.js'
+import { awaitsHandover } from './handover.js'
 
 /** Reconciling a slot takes about as long as reading this many tasks. */
 const costToReconcileSlot = 10
@@ -301,7 +301,7 @@ class ServiceLoop implements Loop {
       ranMs: (task) => this.#marks.ranMs(task),
       failedUpdate: failed,
       mayStop: (task) =>
-        !awaitsStandby(tx, task) &&
+        !awaitsHandover(tx, task) &&
         mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       isExcused: (task) => isExcused(tx, service, task),

@@ -6,7 +6,7 @@ import { monitorPeriodMs } from '../../model/services/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isRollingBack } from '../../model/services/update-state.js'
 import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 
 /** Returns the desired number of replicas of a replicated service. */
 export function getReplicaCount(spec: ServiceSpec): number {
@@ -57,8 +57,8 @@ export function updateRules(
   const action = config?.FailureAction
   return {
     // Without a config, tasks are updated one at a time. A config without `Parallelism` updates all at once.
-    // A primary and its standby never stop together.
-    parallelism: config === undefined || hasStandby(spec.Labels) ? 1 : (config.Parallelism ?? 0),
+    // An active and a passive task never stop together.
+    parallelism: config === undefined || isActivePassive(spec.Labels) ? 1 : (config.Parallelism ?? 0),
     delayMs: (config?.Delay ?? 0) / nanosPerMs,
     failureAction: action === 'continue' || action === 'rollback' ? action : 'pause',
     monitorMs: monitorPeriodMs(config),

@@ -5,7 +5,7 @@ import type { AffinityTerm, ServiceSelector } from '../../model/labels/affinity.
 import { readValidLabel, type LabelValue } from '../../model/labels/index.js'
 import type { Node } from '../../model/objects.js'
 import type { PlacementPreference } from '../../model/spec/index.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 
 /** How the eligible nodes of a task are ranked. */
 export type Strategy = NonNullable<LabelValue<'skep.placement.strategy'>>
@@ -25,7 +25,7 @@ type Labels = Readonly<Record<string, string>>
 const parsePlacement = memoize((labels: Labels): PlacementLabels => ({
   strategy: readValidLabel(labels, 'skep.placement.strategy'),
   rebalance: readValidLabel(labels, 'skep.rebalance'),
-  volumeCopies: hasStandby(labels) ? 'per-node' : readValidLabel(labels, 'skep.volume-copies'),
+  volumeCopies: isActivePassive(labels) ? 'per-node' : readValidLabel(labels, 'skep.volume-copies'),
   affinity: readValidLabel(labels, 'skep.affinity') ?? [],
   antiAffinity: readValidLabel(labels, 'skep.anti-affinity') ?? [],
 }))

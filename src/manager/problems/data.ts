@@ -37,7 +37,7 @@ import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.j
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
 import { findDeclaringSpec, mayMount } from '../data/mounts.js'
 import { listDroppedMounts } from '../data/services.js'
-import { hasStandby } from '../../model/services/standby.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { listCopies, findCopy, getCopyHostname, findReadyNode, findReplicaService } from '../data/copies.js'
@@ -374,7 +374,7 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
   // Do not suggest scratch for a path that the user backs up, replicates or has named in `skep.data`. The value `all` does not
   // count, because `skep deploy` adds it automatically.
   const declared = readValidLabel(spec.Labels, 'skep.data') ?? []
-  const isProtected = spec.Labels?.[backupLabel] !== undefined || hasStandby(spec.Labels)
+  const isProtected = spec.Labels?.[backupLabel] !== undefined || isActivePassive(spec.Labels)
   if (isProtected || mounts.some(({ target }) => declared.includes(target))) return []
   const label = scratchLabel(spec, mounts)
   if (label === undefined) return []

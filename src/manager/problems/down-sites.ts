@@ -6,7 +6,7 @@ import { isProxy, isSite, parseRoutes } from '../../model/services/sites.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { isServing } from '../../model/tasks/task-predicates.js'
 import { argv } from '../../model/text/shell.js'
-import { isLaggingStandby } from '../policy/standby.js'
+import { isPassive } from '../../model/services/active-passive.js'
 import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import type { View } from '../../store/schema.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
@@ -96,7 +96,7 @@ function isUnavailable(view: View, service: Service, lostIds?: ReadonlySet<strin
   if (service.cron !== undefined || mustComplete(view, service)) return false
   return !view.tasks
     .by('service', service.id)
-    .filter((task) => !isLaggingStandby(view, task))
+    .filter((task) => !isPassive(task) || task.replicaRole === 'in-sync')
     .some((task) => isServing(task) && !lostIds?.has(task.id) && !isOutOfService(view.nodes.get(task.nodeId)))
 }
 

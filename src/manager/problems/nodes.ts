@@ -25,7 +25,7 @@ import { listCopiesInUse } from '../data/mounts.js'
 import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { isStandbyCopy } from '../policy/standby.js'
+import { isMirror } from '../data/mirrors.js'
 import { encryptCommand } from './encryption.js'
 import { runDoctorRemedy } from './node-conditions.js'
 import {
@@ -316,7 +316,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   const waiting = copies.filter(({ source }) => findActiveMove(view, source) === undefined)
   const isNeeded = ({ users }: LocalVolume) => users.some((replica) => findReplicaService(view, replica))
   const isRestorable = (copy: LocalVolume) =>
-    isNeeded(copy) && !isStandbyCopy(view, copy) && describeRestoreRemedy(view, copy) !== undefined
+    isNeeded(copy) && !isMirror(view, copy) && describeRestoreRemedy(view, copy) !== undefined
   if (waiting.some(isRestorable))
     return [
       {
@@ -328,7 +328,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   // Data that a service waits for comes first. The data of a removed stack only blocks the node's removal.
   const copy = waiting.find(isNeeded) ?? waiting[0]
   if (copy === undefined) return []
-  const kind = isStandbyCopy(view, copy) ? 'which only the standby uses' : 'which has no backup'
+  const kind = isMirror(view, copy) ? 'which only mirrors the primary' : 'which has no backup'
   const what = isNeeded(copy) ? kind : 'whose service was removed'
   return [
     {

@@ -41,6 +41,8 @@ export const anonymousDataFeature: FeatureGate = { since: 3, title: 'data in ano
 
 /** Until then, the store writes `LocalVolume.state` in the fields that older managers read. */
 export const copyStateFeature: FeatureGate = { since: 3, title: 'the state of a copy' }
+/** Until then, the store writes `Task.replicaRole` in the field that older managers read, and copies have no role. */
+export const replicaRolesFeature: FeatureGate = { since: 4, title: 'the role of a replica' }
 export const tunnelPortFeature: FeatureGate = { since: 3, title: "the choice of the tunnel's port" }
 /** An older node would give such a site a way out. */
 export const enclosedSiteFeature: FeatureGate = { since: 3, title: 'a site with only internal networks' }

@@ -45,6 +45,8 @@ export interface LabelDefinition {
   readonly default?: string
   /** One line of Markdown for docs/reference/labels.md. */
   readonly doc: string
+  /** Set if the label gives a service a second, passive replica. See `services/active-passive.ts`. */
+  readonly isActivePassive?: true
   /** Keeps a label that only Skep or a test sets out of the users' lists. */
   readonly isInternal?: true
 }
@@ -391,6 +393,7 @@ export const labelTable = {
     ...replacingTasks,
     since: 3,
     value: oneOf('postgres'),
+    isActivePassive: true,
     doc: 'Experimental. [Keeps a synchronous standby on another node](../standby.md)',
   },
 

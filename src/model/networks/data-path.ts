@@ -126,7 +126,7 @@ export interface DataPathEndpoint {
   readonly phase?: 'starting' | 'started'
   /**
    * Set if the task must stop, and its node is down or its engine has stopped. That node may never report the task's
-   * end. Also set for a database's primary once its standby has taken over.
+   * end. Also set for an active task once a passive one has taken over.
    */
   readonly isGivenUp?: true
   /**

@@ -22,6 +22,11 @@ export interface LocalVolume extends Meta {
   readonly users: readonly string[]
   /** How each service has mounted the copy. `skep status` compares this with the service's spec. */
   readonly mountedBy: readonly RecordedMount[]
+  /**
+   * The user that serves from this copy, if the other replicas of its service rebuild their copies from it. A feature
+   * writes it. See `manager/data/mirrors.ts`.
+   */
+  readonly activeReplica?: string
   /** Absent for an ordinary copy, which a task has used or a user has chosen. */
   readonly state?: CopyState
   /** For a lost copy: set once the leader has looked up its snapshots at the backup target, and updated `backups`. */

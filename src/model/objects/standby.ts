@@ -44,10 +44,3 @@ export interface ReplicaNote {
   /** The directory in the container with earlier databases whose commits the primary may lack. Absent if it has none. */
   readonly keptPath?: string
 }
-
-/**
- * - `primary`: gets the service's connections.
- * - `standby`: is in sync, and could take over.
- * - `deposed`: was the primary, and may not know yet that it no longer is. Nodes reset the connections to it.
- */
-export type DatabaseRole = 'primary' | 'standby' | 'deposed'

@@ -6,7 +6,6 @@ import type { Meta } from './meta.js'
 import type { Endpoint } from './service.js'
 import type { AnonymousVolume, TaskStatus } from './task-status.js'
 import type { Originals } from '../stacks/original-files.js'
-import type { DatabaseRole } from './standby.js'
 
 /**
  * One container that a service needs. Most of the fields that Skep adds to swarmkit's task are grouped by the component
@@ -52,13 +51,22 @@ export interface Task extends Meta {
   readonly assignment?: TaskAssignment
   readonly data?: TaskData
   readonly requested?: RequestedActions
-  /** For a service with the label `skep.standby`. A task without the role `primary` gets no connections. */
-  readonly databaseRole?: DatabaseRole
+  /** In an active-passive service, a task without the role `active` gets no connections. A feature writes it. */
+  readonly replicaRole?: ReplicaRole
+  /** Set if an update may stop this active task although no other task is in sync. A feature writes it. */
+  readonly skipsHandover?: true
   /** The anonymous volumes of the task that its replica no longer mounts, and that may have data. */
   readonly keptVolumes?: readonly KeptVolume[]
   /** The end of the task's log, if it was the first to fail in a crash loop. `skep status` shows it. */
   readonly lastLines?: readonly string[]
 }
+
+/**
+ * - `active`: gets the service's connections.
+ * - `in-sync`: is passive, and could take over now.
+ * - `deposed`: was active, and may not know yet that it no longer is. Nodes reset the connections to it.
+ */
+export type ReplicaRole = 'active' | 'in-sync' | 'deposed'
 
 export type TaskVerdict = 'healthy' | 'failed'
 

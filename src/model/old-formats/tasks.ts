@@ -18,6 +18,7 @@ import type {
 } from '../objects.js'
 import { TaskState } from '../tasks/task-state.js'
 import { hasOldLabels, upgradeServiceLabels } from './labels.js'
+import { upgradeDatabaseRole, type DatabaseRole } from './replica-roles.js'
 import { upgradeMarker, type OldMarker } from './volumes.js'
 
 type OldExpectedData = ExpectedData & {
@@ -60,6 +61,7 @@ interface OldTaskFields
     Pick<TaskAssignment, 'insteadOf' | 'volumes'>,
     Pick<TaskData, 'unsearchedNodes'> {
   readonly assignedGenericResources?: TaskAssignment['genericResources']
+  readonly databaseRole?: DatabaseRole
   readonly expectedData?: readonly OldExpectedData[]
   readonly logLimitBytes?: number
   readonly madeAtMs?: number
@@ -99,6 +101,7 @@ function isOldTask(task: OldTask): boolean {
   const oldField =
     task.madeAtMs ??
     task.assignedGenericResources ??
+    task.databaseRole ??
     task.expectedData ??
     task.insteadOf ??
     task.logLimitBytes ??
@@ -134,7 +137,7 @@ function convertTask(old: OldTask): TaskPart {
   const { madeAtMs, logLimitBytes, origin, mustListen, replacesPortless, rollout, ...a } = old
   const { assignedGenericResources: genericResources, insteadOf, volumes, assignment, ...b } = a
   const { expectedData, unsearchedNodes, volumesRecorded, data, ...c } = b
-  const { moveTo, retry, stopReason, requested, serviceAnnotations, status, ...task } = c
+  const { moveTo, retry, stopReason, requested, databaseRole, serviceAnnotations, status, ...task } = c
   const { admitted: _, ...keptRollout } = rollout ?? {}
   const predecessor: Predecessor | undefined = mustListen
     ? { kind: 'listening', ...mustListen }
@@ -151,6 +154,7 @@ function convertTask(old: OldTask): TaskPart {
       assignment: fieldGroup({ genericResources, insteadOf, volumes, ...assignment }),
       data: fieldGroup({ unsearchedNodes, isRecorded, ...data, expected }),
       requested: fieldGroup({ moveTo, retry, stopReason, ...requested }),
+      replicaRole: databaseRole && upgradeDatabaseRole(databaseRole),
     }),
     ...task,
     serviceAnnotations: {

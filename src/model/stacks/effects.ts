@@ -70,7 +70,7 @@ function actionText({ started, restarted, stopped, runsAgain, downtime }: Servic
     .join(' and ')
   if (downtime === 'temporary') return `${steps}, and is down meanwhile`
   if (downtime === 'if-memory-is-short') return `${steps} without downtime, unless memory is short`
-  if (downtime === 'switchover') return `${steps}. Its standby takes over, so clients must reconnect`
+  if (downtime === 'switchover') return `${steps}. Its other replica takes over, so clients must reconnect`
   if (restarted > 0) return `${steps} without downtime`
   return steps || 'starts and stops no replica'
 }

@@ -7,7 +7,7 @@ import { holdsDatabase } from './database-directories.js'
 import { isTemplate, listSpecMounts, volumeKey, type LocalMount } from './local-volumes.js'
 import { hasAtMostOneReplica, isGlobal } from '../services/service-mode.js'
 import type { ServiceSpec } from '../spec/index.js'
-import { hasStandby } from '../services/standby.js'
+import { isActivePassive } from '../services/active-passive.js'
 
 export type MountKind = 'data' | 'scratch'
 
@@ -37,7 +37,7 @@ export function isData(
   const kind = declaredKind(spec, mount.target)
   if (kind !== undefined) return kind === 'data'
   if (spec.Labels?.['skep.backup'] !== undefined) return true
-  if (hasStandby(spec.Labels))
+  if (isActivePassive(spec.Labels))
     return mount.type !== 'bind' || holdsDatabase(spec.TaskTemplate?.ContainerSpec, mount.target)
   if (mount.type !== 'bind') return !isInterchangeableVolume(spec, mount.target)
   return hasAtMostOneReplica(spec) && holdsDatabase(spec.TaskTemplate?.ContainerSpec, mount.target)

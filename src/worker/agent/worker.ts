@@ -27,7 +27,6 @@ import type { WorkerPart } from './part.js'
 import type { TaskStorage } from './task-database.js'
 import { competeForVolume, usesVolume } from './task-volumes.js'
 import { isOrdinaryFailure, TaskManager, type TaskManagerHost } from './task-manager.js'
-import { hasStandby } from '../../model/services/standby.js'
 
 /** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
@@ -214,7 +213,7 @@ export class Worker implements TaskManagerHost {
       ...(proxies &&
         isProxy(task.serviceAnnotations.labels) && { linkProxy: (container) => proxies.link(container) }),
       ...(images && { requestImage: images.request }),
-      ...(supervisor && hasStandby(task.serviceAnnotations.labels) && { supervisor }),
+      ...(supervisor?.supervises(task) && { supervisor }),
       sidecars: {
         exist: () => this.#listSidecars(task.id).length > 0,
         stop: (signal) => this.#stopSidecars(task.id, signal),

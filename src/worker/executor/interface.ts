@@ -77,8 +77,9 @@ export interface Executor {
   close(): Promise<void>
 }
 
-/** Runs the container of a task with the label `skep.standby` under a program that starts its database on order. */
+/** Runs the containers of some tasks under a feature's own program, which decides when their server starts. */
 export interface ContainerSupervisor {
+  supervises(task: AssignedTask): boolean
   adapt(taskId: string, body: ContainerCreateBody, image: ImageInspect['Config']): ContainerCreateBody
   /** Replaces the wait for the container's ports. Rejects if the signal aborts. */
   untilReady(taskId: string, signal: AbortSignal): Promise<void>

@@ -49,7 +49,7 @@ import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 import { noBoundary } from '../../../env/error-boundary.js'
 import { getSafeBackupRules, listDatabaseMounts } from './live-databases.js'
-import { isStandbyReplica } from '../../../manager/policy/standby.js'
+import { isStandbyReplica } from '../../../model/services/standby.js'
 
 export const swarmPlan = {
   kind: 'swarm',

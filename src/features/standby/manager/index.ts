@@ -1,5 +1,6 @@
 import type { ManagerPart } from '../../../manager/part.js'
 import { admitStandby, warnOfScaling } from './admit.js'
+import { forecastSwitch } from './drain.js'
 import { findStandbyProblems } from './problems.js'
 import { describePair } from './protection.js'
 import { createStandbyLoop } from './standby-loop.js'
@@ -8,6 +9,7 @@ export const standbyOnManager: ManagerPart = {
   loops: (manager) => [createStandbyLoop(manager)],
   admitService: admitStandby,
   updateWarnings: warnOfScaling,
+  forecastDeparture: forecastSwitch,
   findInService: findStandbyProblems,
   standbyStatus: describePair,
 }

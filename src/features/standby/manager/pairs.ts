@@ -1,7 +1,8 @@
 // Writes what the core must know about a pair's two replicas.
 import { switchTo } from '../../../manager/data/choices.js'
 import { findCopy, markCopyOld } from '../../../manager/data/copies.js'
-import type { DatabaseRole, StandbyPair, Task } from '../../../model/objects.js'
+import { clusterVersion, replicaRolesFeature } from '../../../model/cluster/cluster-version.js'
+import type { PairSlot, ReplicaRole, StandbyPair, Task } from '../../../model/objects.js'
 import { hasStandby, otherSlot } from '../../../model/services/standby.js'
 import { isDead, isLive, isMarkedForRemoval, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -11,27 +12,54 @@ import type { DatabaseReport } from '../calls.js'
 import { findPairService, findPairTask, listPairCopies } from './lookup.js'
 import type { ReportOf } from './members.js'
 
-/** Gives each task its `databaseRole`, from which the core builds DNS, load balancing and the order of updates. */
+/** Whether the standby could take over now. Updates, drains and moves wait for that. */
+export function canTakeOver({ sync }: StandbyPair): boolean {
+  return sync === 'on'
+}
+
+/** Gives the tasks and the copies their roles, from which the core builds DNS, the order of updates, and its advice. */
 export function writeRoles(tx: Tx, pair: StandbyPair, reportOf: ReportOf): void {
-  for (const task of tx.tasks.by('service', findPairService(tx, pair.id)?.id)) {
-    const databaseRole = chooseRole(tx, pair, task, reportOf(task.id))
-    if (databaseRole !== task.databaseRole) tx.update('tasks', task.id, { databaseRole })
+  const tasks = tx.tasks.by('service', findPairService(tx, pair.id)?.id)
+  for (const task of tasks) {
+    const replicaRole = chooseRole(tx, pair, task, reportOf(task.id))
+    if (replicaRole !== task.replicaRole) tx.update('tasks', task.id, { replicaRole })
   }
+  if (clusterVersion(tx) < replicaRolesFeature.since) return
+  for (const task of tasks) {
+    const skipsHandover = isFaultyPrimary(pair, task) || undefined
+    if (skipsHandover !== task.skipsHandover) tx.update('tasks', task.id, { skipsHandover })
+  }
+  markOrigin(tx, pair.id, pair.generation === 0 ? undefined : pair.primarySlot)
 }
 
 function chooseRole(
   view: View,
-  { id, generation, primarySlot, isPromoting, sync }: StandbyPair,
+  pair: StandbyPair,
   task: Task,
   report: DatabaseReport | undefined,
-): DatabaseRole | undefined {
+): ReplicaRole | undefined {
+  const { id, generation, primarySlot, isPromoting } = pair
   if (isDead(task) || generation === 0) return undefined
-  if (task.slot === primarySlot) return isPromoting ? undefined : 'primary'
-  const wasPrimary = task.databaseRole === 'primary' || task.databaseRole === 'deposed'
+  if (task.slot === primarySlot) return isPromoting ? undefined : 'active'
+  const wasPrimary = task.replicaRole === 'active' || task.replicaRole === 'deposed'
   if (wasPrimary && isRunning(task) && report?.order?.role !== 'standby') return 'deposed'
-  return sync === 'on' && task.id === findPairTask(view, id, otherSlot(primarySlot))?.id
-    ? 'standby'
-    : undefined
+  const isStandby = task.id === findPairTask(view, id, otherSlot(primarySlot))?.id
+  return isStandby && canTakeOver(pair) ? 'in-sync' : undefined
+}
+
+/** The primary's own fault keeps the standby behind, and only its next task may be free of that. */
+function isFaultyPrimary({ primarySlot, notes = [] }: StandbyPair, task: Task): boolean {
+  if (task.slot !== primarySlot || isDead(task)) return false
+  return notes.some(({ slot, fault }) => slot === primarySlot && fault !== undefined)
+}
+
+/** Tells the data rule whose copies are the database, so that it takes the other replica's for mirrors. */
+function markOrigin(tx: Tx, name: string, primarySlot: PairSlot | undefined): void {
+  for (const slot of [1, 2] as const) {
+    const activeReplica = slot === primarySlot ? `${name}.${slot}` : undefined
+    for (const copy of listPairCopies(tx, name, slot))
+      if (copy.activeReplica !== activeReplica) tx.update('localVolumes', copy.id, { activeReplica })
+  }
 }
 
 /**
@@ -77,5 +105,7 @@ export function retireStandby(tx: Tx, pair: StandbyPair): void {
     return writeRoles(tx, alone, () => undefined)
   }
   tx.remove('standbyPairs', id)
-  for (const task of tasks) if (task.databaseRole) tx.update('tasks', task.id, { databaseRole: undefined })
+  markOrigin(tx, id, undefined)
+  for (const task of tasks.filter(({ replicaRole }) => replicaRole !== undefined))
+    tx.update('tasks', task.id, { replicaRole: undefined })
 }

@@ -165,6 +165,8 @@ export function createStandbyLoop(manager: Pick<ManagerContext, 'getCallee' | 'r
         if (table === 'localVolumes')
           for (const replica of [...(before?.users ?? []), ...(after?.users ?? [])])
             addPair(parseServiceName(replica))
+        if (table === 'clusters' && before?.clusterVersion !== after?.clusterVersion)
+          pairs.addAll(view.standbyPairs.unsorted())
         if (table === 'nodes' && before?.status.state !== after?.status.state)
           pairs.addAll(view.standbyPairs.unsorted())
       },

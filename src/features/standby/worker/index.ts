@@ -49,6 +49,7 @@ export const standbyOnWorker: NewWorkerPart = ({ env, engine, tasks, stopping })
       }),
     ],
     supervisor: {
+      supervises: (task) => hasStandby(task.serviceAnnotations.labels),
       adapt: withSupervisor,
       async untilReady(taskId, signal) {
         const observer = getObserver(taskId)

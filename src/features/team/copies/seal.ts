@@ -31,7 +31,8 @@ import {
   isSharedLabel,
   type NamedTerms,
 } from './rules.js'
-import { standbyLabel, withStandbyReplica } from '../../../model/services/standby.js'
+import { withPassiveReplica } from '../../../model/services/active-passive.js'
+import { standbyLabel } from '../../../model/services/standby.js'
 
 interface Target extends NamedTerms {
   readonly view: View
@@ -215,4 +216,4 @@ const seal: Rewrite = (spec, { id, isNew }) => {
 
 /** A copy gets one replica's backup, and its writes need no protection. */
 const dropStandby: Rewrite = (spec) =>
-  withStandbyReplica({ ...spec, Labels: withoutLabels(spec.Labels, (name) => name === standbyLabel) }, spec)
+  withPassiveReplica({ ...spec, Labels: withoutLabels(spec.Labels, (name) => name === standbyLabel) }, spec)

@@ -15,7 +15,7 @@ import {
   type TaskSpec,
   type UpdateConfig,
 } from '../../../model/spec/index.js'
-import { withStandbyReplica } from '../../../model/services/standby.js'
+import { withPassiveReplica } from '../../../model/services/active-passive.js'
 
 /**
  * Converts a user's service spec to its stored form, with Docker's defaults and canonical fields. Also runs the checks
@@ -40,7 +40,7 @@ export function normaliseServiceSpec(spec: ServiceSpec, before?: ServiceSpec): S
     ...(spec.EndpointSpec !== undefined && { EndpointSpec: normaliseEndpointSpec(spec.EndpointSpec) }),
     Mode: normaliseMode(spec.Mode ?? {}),
   }
-  return canonicalize(ServiceSpecSchema, withStandbyReplica(normal, before))
+  return canonicalize(ServiceSpecSchema, withPassiveReplica(normal, before))
 }
 
 function normaliseRuntime(task: TaskSpec, mode: ServiceMode | undefined): TaskSpec {

@@ -9,7 +9,7 @@ import { usesLocalImage } from '../../../model/images/local-images.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
-import { hasStandby } from '../../../model/services/standby.js'
+import { isActivePassive } from '../../../model/services/active-passive.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
@@ -182,7 +182,7 @@ function planService(tx: Tx, args: WriteArgs<'deployStack'>, sent: ServiceSpec):
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
   const planned = { name: spec.Name, existing, spec }
   // Nobody expects a label to interrupt a database.
-  if (hasStandby(spec.Labels) !== hasStandby(existing?.spec.Labels) && replacesTasks(tx, planned))
+  if (isActivePassive(spec.Labels) !== isActivePassive(existing?.spec.Labels) && replacesTasks(tx, planned))
     return { ...planned, note: 'restarts its database once' }
   const mountsOtherFiles =
     existing !== undefined && changesOriginals(tx, existing, spec, args.stack.originals)

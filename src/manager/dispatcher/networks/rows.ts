@@ -48,7 +48,7 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../.
 import { findReleaseWithPort } from '../../releases/in-use.js'
 import { ownPublishOptions } from '../../policy/publish-options.js'
 import { isSameEndpoint } from '../../policy/same-spec.js'
-import { hasStandby } from '../../../model/services/standby.js'
+import { isActivePassive } from '../../../model/services/active-passive.js'
 
 /**
  * Pure functions that build the overlay network state which managers send to agents. That state is a set of tables,
@@ -121,11 +121,11 @@ export function buildEndpointRow(
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || attachment.addresses.length === 0 || !mayRun(task)) return undefined
 
-  const isPrimary = task.databaseRole === 'primary'
-  const isStandby = !isPrimary && (hasStandby(labels) || hasStandby(parent?.service.spec.Labels))
-  // A primary serves until its server has stopped, because no other task can take its connections before that.
+  const isActive = task.replicaRole === 'active'
+  const isPassive = !isActive && (isActivePassive(labels) || isActivePassive(parent?.service.spec.Labels))
+  // An active task serves until its server has stopped, because no other task can take its connections before that.
   const isWanted =
-    (isPrimary || (isDesired(task) && !isStandby)) &&
+    (isActive || (isDesired(task) && !isPassive)) &&
     status.isolated !== true &&
     !status.isStopped &&
     !isOutOfService(node)
@@ -140,13 +140,13 @@ export function buildEndpointRow(
     id,
     nodeId,
     addresses: attachment.addresses.map(withoutPrefix),
-    names: isStandby ? [] : names,
+    names: isPassive ? [] : names,
     serving,
   }
   if (serviceId !== undefined) row.serviceId = serviceId
   // An unhealthy task counts as started. It then gets connections if no other task serves, as it would under Compose.
   if (isPending) row.phase = isRunning(task) || status.failure === 'unhealthy' ? 'started' : 'starting'
-  if ((!isDesired(task) && isOutOfService(node)) || task.databaseRole === 'deposed') row.isGivenUp = true
+  if ((!isDesired(task) && isOutOfService(node)) || task.replicaRole === 'deposed') row.isGivenUp = true
   if (parent !== undefined)
     Object.assign(row, findReleaseDifferences(task, attachment, parent.service, parent.row))
   if (isProxy(labels)) row.isProxy = true

@@ -12,7 +12,7 @@ import { isSettled, computeServiceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 import { findStage, hasReached, hasStarted } from '../status/stage.js'
 import { hasNamedRelease, findDeployedSpec } from '../../releases/deployed.js'
-import { isStandbyTask } from '../../../model/services/standby.js'
+import { isPassive } from '../../../model/services/active-passive.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the
@@ -212,9 +212,9 @@ function isMet(view: View, other: Service, { condition, required }: Dependency, 
   }
   if (condition === 'completed') return false
   if (state === 'converged') return true
-  // One ready replica is enough, because it makes the service reachable. A database's standby does not.
+  // One ready replica is enough, because it makes the service reachable. A passive one does not.
   const nodeOf = (id?: string) => view.nodes.get(id)
-  const tasks = view.tasks.by('service', other.id).filter((task) => isLive(task) && !isStandbyTask(task))
+  const tasks = view.tasks.by('service', other.id).filter((task) => isLive(task) && !isPassive(task))
   if (condition === 'started') return tasks.some((task) => hasStarted(task, { nodeOf }))
   return tasks.some((task) => isSeenRunning(task, nodeOf))
 }

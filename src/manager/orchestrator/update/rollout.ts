@@ -70,10 +70,10 @@ const nothingFound = (): Found => ({
 
 /**
  * The order in which slots are updated (see `getPriority`). A `leaving` slot is on a drained node. An `unproven` slot
- * runs the release of an earlier update that never finished. An `unstable` slot has crashed recently. A database's
- * `primary` follows its standby, so that the roles switch only once.
+ * runs the release of an earlier update that never finished. An `unstable` slot has crashed recently. An `active` slot
+ * follows the passive one, so that the roles switch only once.
  */
-const priorities = ['unplaceable', 'down', 'leaving', 'unproven', 'unstable', 'serving', 'primary'] as const
+const priorities = ['unplaceable', 'down', 'leaving', 'unproven', 'unstable', 'serving', 'active'] as const
 type Priority = (typeof priorities)[number]
 
 type ScanView = Omit<RolloutView, 'tasksOf'>
@@ -494,7 +494,7 @@ function getPriority(slot: RolloutSlot, view: ScanView): Priority {
   const serving = tasks.filter(servesAsDesired)
   if (serving.length === 0) return 'down'
   if (listLeavingTasks(slot, view).length > 0) return 'leaving'
-  if (serving.some(({ databaseRole }) => databaseRole === 'primary')) return 'primary'
+  if (serving.some(({ replicaRole }) => replicaRole === 'active')) return 'active'
   if (serving.some((task) => isUnproven(view.service, task))) return 'unproven'
   if (serving.some((task) => isUnstable(task, view.nowMs))) return 'unstable'
   return 'serving'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildEndpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
 import { explainUnprotected } from '../../../../src/features/standby/manager/protection.js'
-import { awaitsStandby } from '../../../../src/manager/policy/standby.js'
+import { awaitsHandover } from '../../../../src/manager/orchestrator/handover.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
@@ -73,7 +73,7 @@ test("removing the label ends the standby's replica, and keeps the primary's dat
   )
   assert.deepEqual(listCopies().sort(), ['node1 old', 'node2 db.2'])
   assert.equal(view.standbyPairs.get('db')?.sync, 'off')
-  assert.equal(fixture.get('tasks', 'task2').databaseRole, 'primary')
+  assert.equal(fixture.get('tasks', 'task2').replicaRole, 'active')
 })
 
 test("a service that returns without the label never starts on the standby's data", async () => {
@@ -97,16 +97,12 @@ test('a database is not protected if the loss of one of its nodes would end the 
 })
 
 test('an update stops the primary only once its standby is in sync, unless the primary prevents that', async () => {
-  const { fixture, view } = await createPair()
-  await fixture.write((tx) => tx.update('tasks', 'task2', { databaseRole: 'primary' }))
-  const waits = () => awaitsStandby(view, fixture.get('tasks', 'task2'))
-  assert.ok(waits())
-  await fixture.write((tx) => tx.update('tasks', 'task1', { databaseRole: 'standby' }))
+  const { fixture, view, change } = await createPair()
+  const waits = () => awaitsHandover(view, fixture.get('tasks', 'task2'))
   assert.ok(!waits())
-  await fixture.write((tx) => {
-    tx.update('tasks', 'task1', { databaseRole: undefined })
-    tx.update('standbyPairs', 'db', { notes: [{ slot: 2, fault: 'fsync is off' }] })
-  })
+  await change({ sync: 'starting' })
+  assert.ok(waits())
+  await change({ notes: [{ slot: 2, fault: 'fsync is off' }] })
   assert.ok(!waits())
 })
 
@@ -119,7 +115,7 @@ test('only the primary gets names and connections, until it has stopped', () => 
   }
   const hidden = { serving: false, phase: undefined, names: 0, isGivenUp: undefined }
   assert.deepEqual(describe({}), hidden)
-  assert.deepEqual(describe({ databaseRole: 'standby' }), hidden)
-  assert.equal(describe({ databaseRole: 'deposed' }).isGivenUp, true)
-  assert.ok(describe({ databaseRole: 'primary', desiredState: TaskState.Shutdown }).serving)
+  assert.deepEqual(describe({ replicaRole: 'in-sync' }), hidden)
+  assert.equal(describe({ replicaRole: 'deposed' }).isGivenUp, true)
+  assert.ok(describe({ replicaRole: 'active', desiredState: TaskState.Shutdown }).serving)
 })

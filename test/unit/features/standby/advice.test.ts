@@ -36,17 +36,17 @@ test('`skep volume use` does not take the primary from its files', async () => {
 })
 
 test('a database whose standby cannot take over is down without its primary', async () => {
-  const { fixture, view } = await createPair()
+  const { fixture, view, change } = await createPair()
   const forecast = () => forecastOutage(view, [fixture.get('tasks', 'task2')])
   assert.equal(forecast(), undefined)
-  await fixture.write((tx) => tx.update('standbyPairs', 'db', { sync: 'off' }))
+  await change({ sync: 'off' })
   assert.match(forecast() ?? '', /db/)
 })
 
 test('a standby without a node is not told to scale down', async () => {
   const { view } = await createPair()
   const wait = { kind: 'duplicate', serviceName: 'db', volume: primary, server: 'replica' } as const
-  assert.match(waitText(view, wait), /^the standby needs another node than its primary: add a node/)
+  assert.match(waitText(view, wait), /^each replica of db needs a node of its own: add a node/)
 })
 
 test('only the loss of the primary is called a loss of data', async () => {
@@ -62,7 +62,7 @@ test("a dead node's remedy says that its data is only the standby's", async () =
   )
   const facts = { parts: [], view, nowMs: 0, unixMs: 0, hasLeader: true, managerStatus: () => undefined }
   const [problem] = findNodeProblems(facts)
-  assert.match(problem?.remedies.at(-1)?.text ?? '', /data in data, which only the standby uses/)
+  assert.match(problem?.remedies.at(-1)?.text ?? '', /data in data, which only mirrors the primary/)
 })
 
 test('a database with a standby is never taken for scratch', async () => {
@@ -84,7 +84,6 @@ test('a plan that restarts the primary does not promise that nothing is down', a
   const { fixture, service, view } = await createPair()
   const spec = { ...aDatabase({ Mode: { Replicated: { Replicas: 2 } } }, { Env: ['TZ=UTC'] }), Name: 'db' }
   const forecast = () => forecastRollout(view, { ...service, spec, specVersion: 99 }, () => false).downtime
-  await fixture.write((tx) => tx.update('tasks', 'task2', { databaseRole: 'primary' }))
   assert.equal(forecast(), 'switchover')
   await fixture.write((tx) => tx.remove('tasks', 'task1'))
   assert.equal(forecast(), 'temporary')

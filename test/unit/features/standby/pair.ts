@@ -1,8 +1,10 @@
 import { standbyOnManager } from '../../../../src/features/standby/manager/index.js'
+import { writeRoles } from '../../../../src/features/standby/manager/pairs.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
-import type { Task } from '../../../../src/model/objects.js'
+import type { StandbyPair, Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
+import type { Patch } from '../../../../src/store/action.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 
@@ -41,15 +43,18 @@ export async function createPair() {
   const fixture = await createSwarm()
   const service = await fixture.addService(aDatabase())
   await fixture.write((tx) => {
-    tx.update('standbyPairs', 'db', { generation: 2, primarySlot: 2, sync: 'on' })
     for (const slot of [1, 2]) {
       const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, `node${slot}`)
       tx.update('localVolumes', id, { users: [`db.${slot}`] })
-      tx.create('tasks', newObject(aReplica(service.id, slot)))
+      tx.create('tasks', newObject(aReplica(service.id, slot, { spec: service.spec.TaskTemplate ?? {} })))
     }
   })
+  /** Changes the pair as the feature's loop would. */
+  const change = (patch: Patch<StandbyPair>) =>
+    fixture.write((tx) => writeRoles(tx, tx.update('standbyPairs', 'db', patch), () => undefined))
+  await change({ generation: 2, primarySlot: 2, sync: 'on' })
   const { view } = fixture.store
   const listCopies = () =>
     view.localVolumes.list().map(({ nodeId, users, state }) => `${nodeId} ${state?.kind ?? users[0]}`)
-  return { fixture, service, view, listCopies }
+  return { fixture, service, view, listCopies, change }
 }
