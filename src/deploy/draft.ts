@@ -154,5 +154,5 @@ export function stackQuery(prune: boolean, leaveData: readonly string[]) {
 
 /** Returns the query with which a plan assumes that the stack has become a copy. */
 export function copyQuery(asCopy: StackCopyTerms | undefined) {
-  return asCopy && { from: asCopy.original, unsealed: !asCopy.isSealed }
+  return asCopy && { from: asCopy.original, unsealed: !asCopy.isSealed, empty: asCopy.isEmpty === true }
 }

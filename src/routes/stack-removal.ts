@@ -195,7 +195,7 @@ async function awaitCopyRemoval(
       return { copy, outcome: isBusy ? 'running' : 'converged' } as const
     },
   )
-  if (copy === undefined) return
+  if (copy === undefined || copy.state === 'removed') return
   if (copy.state !== 'removing') throw createRedeployedError(stack)
   throw createUnfinishedError(stack, copy.obstacle ?? 'its volumes are still being deleted')
 }

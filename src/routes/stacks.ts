@@ -124,8 +124,9 @@ export function registerStackRoutes(app: FastifyInstance, context: RouteContext)
     sendJson(reply, await runWithModel(context, request, deploy)),
   )
   serve(app, operations.planSpecs, async (request, reply) => {
-    const { from: original, unsealed } = request.query
-    const asCopy = original === undefined ? undefined : { original, isSealed: !unsealed }
+    const { from: original, unsealed, empty } = request.query
+    const asCopy =
+      original === undefined ? undefined : { original, isSealed: !unsealed, ...(empty && { isEmpty: empty }) }
     return sendJson(reply, await plan(context, request, () => ({ ...readSentStack(request), asCopy })))
   })
   serve(app, operations.deploySpecs, async (request, reply) =>
@@ -241,8 +242,7 @@ function adapt(
   { parts, wholeView }: CallerManager,
   wanted: WantedStack,
 ): WantedStack {
-  const original = wanted.asCopy?.original
-  if (original !== undefined) access.restriction?.mustDeploy(original)
+  if (wanted.asCopy !== undefined) access.restriction?.mustCopy(name, wanted.asCopy)
   // The write refuses another user's stack. Until then, no text may tell anything about it.
   else if (!access.visibility.includes(name)) return wanted
   return parts.reduce((draft, part) => {

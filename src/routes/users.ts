@@ -55,8 +55,10 @@ export function registerUserRoutes(app: FastifyInstance, { backend: { swarm } }:
     const { view, control } = await access.manager()
     const handover = await describeHandover(access, view, { id: name, role, stacks })
     const lifetimeMs = lifetimeSeconds * 1000
-    const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
-    const user = describeUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs }, 'certificate')
+    const { stackName: original, withData = false } = body.previews ?? {}
+    const rights = { role, stacks, ...(original !== undefined && { previews: { original, withData } }) }
+    const added = await control.addUser({ name, ...rights, lifetimeMs, csrPem, replace })
+    const user = describeUser({ id: name, ...rights, expiresAtMs: added.expiresAtMs }, 'certificate')
     const hosts = listUserPortAddresses(view, swarm.status().nodeAddr)
     return sendJson(reply, {
       user,
@@ -129,10 +131,23 @@ function toUser({ logins }: View, user: User): UserResponse {
 }
 
 export function describeUser(
-  { id, role, stacks, expiresAtMs }: Pick<User, 'id' | 'role' | 'stacks' | 'expiresAtMs'>,
+  {
+    id,
+    role,
+    stacks,
+    previews,
+    expiresAtMs,
+  }: Pick<User, 'id' | 'role' | 'stacks' | 'previews' | 'expiresAtMs'>,
   credential: NonNullable<UserResponse['credential']>,
 ): UserResponse {
-  return { name: id, role, stacks: [...stacks], expiresAt: formatTime(expiresAtMs), credential }
+  return {
+    name: id,
+    role,
+    stacks: [...stacks],
+    ...(previews && { previews: { stackName: previews.original, withData: previews.withData } }),
+    expiresAt: formatTime(expiresAtMs),
+    credential,
+  }
 }
 
 function encodeRecord(record: AuditRecord): Buffer {
@@ -179,7 +194,9 @@ function describeStackContents(
   const isOwnReplica = (replica: string) => isNamedAfter(stack, replica)
   const grants = view.stacks.get(stack)?.grants ?? []
   const backups = view.backups.list().filter(({ repository }) => repository === getRepository('', stack))
-  const stackUsers = view.users.list().filter(({ stacks }) => stacks.includes(stack))
+  const stackUsers = view.users
+    .list()
+    .filter(({ stacks, previews }) => stacks.includes(stack) || previews?.original === stack)
   const contents = {
     services: listNames('services'),
     networks: listNames('networks'),

@@ -10,7 +10,7 @@ import { serve } from './serve.js'
 export function registerVariableRoute(app: FastifyInstance): void {
   serve(app, variableOperations.list, async ({ access, params }, reply) => {
     const { view } = await access.manager()
-    if (!access.visibility.includes(params.id)) throw stackNotFound(params.id)
+    if (access.restriction?.seesVariables(params.id) === false) throw stackNotFound(params.id)
     const variables = listVariables(view, params.id).map(({ name, value, stack, updatedAtMs }) => ({
       name,
       ...(access.role !== 'view' && { value }),

@@ -71,9 +71,11 @@ const columnsWith = (all: readonly Grants[]): readonly Column<User>[] => [
   {
     title: 'Stacks and grants',
     kind: 'wide',
-    cell: ({ stacks }) =>
+    cell: ({ stacks, previews }) =>
       stacks.length === 0
-        ? 'all stacks'
+        ? previews
+          ? `previews of ${previews.stackName}`
+          : 'all stacks'
         : stacks.map((name) => (
             <div key={name}>
               <StackLink name={name} />

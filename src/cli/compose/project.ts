@@ -1,3 +1,4 @@
+import type { StackCopyTerms } from '../../model/objects.js'
 import { posix } from 'node:path'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { ownValue } from '../../env/own.js'
@@ -145,16 +146,16 @@ function startLoading(
  * Loads the project that the command's flags and working directory select, and prints its warnings.
  * @param api the swarm that stores the stack's variables. Without it, only those of this machine count.
  * @param named the keys of the services that the command names. Their profiles become active.
- * @param original the stack that this one is going to be a copy of, and whose variables it inherits.
+ * @param asCopy set if the stack is going to be a copy. That decides which variables it inherits.
  * @throws {ComposeError} with the file, line and key of the mistake, or `NoComposeFile`.
  */
 export async function readProject(
   api: DaemonClient | undefined,
   named: readonly string[] = [],
-  original?: string,
+  asCopy?: StackCopyTerms,
 ): Promise<Project> {
   const source = { ...locateHere(), named }
-  const project = loadProject(api === undefined ? source : await withStoredVariables(api, source, original))
+  const project = loadProject(api === undefined ? source : await withStoredVariables(api, source, asCopy))
   for (const warning of project.warnings) console.error(`! ${warning}`)
   return project
 }
@@ -162,12 +163,12 @@ export async function readProject(
 export async function withStoredVariables(
   api: DaemonClient,
   source: ProjectSource,
-  original?: string,
+  asCopy?: StackCopyTerms,
 ): Promise<ProjectSource> {
   const stack = source.name ?? resolveProjectName(source)
   // A project without a usable name is refused later.
   if (stack === '') return source
-  const values = await fetchValues(api, original === undefined ? [stack] : [original, stack])
+  const values = await fetchValues(api, stack, asCopy)
   return { ...source, stored: { stack, values } }
 }
 

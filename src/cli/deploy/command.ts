@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
+import type { StackCopyTerms } from '../../model/objects.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
@@ -84,9 +85,9 @@ export const deployCommand = buildFullDeployCommand().action(async (names, value
 
 /**
  * Turns the command line of `skep deploy` into the arguments of `deploy`.
- * @param original the stack that the project is about to become a copy of.
+ * @param asCopy set if the project is about to become a copy of another stack.
  */
-export async function readDeployment(names: readonly string[], values: DeployFlags, original?: string) {
+export async function readDeployment(names: readonly string[], values: DeployFlags, asCopy?: StackCopyTerms) {
   const file = names.find((name) => /\.ya?ml$/.test(name))
   if (file !== undefined) throw new Error(`${file} is no name for a stack: put -f before a file`)
   const api = new RetryingClient(getTarget().endpoint)
@@ -99,7 +100,7 @@ export async function readDeployment(names: readonly string[], values: DeployFla
   chooseProject({ file: values.composeFile, projectName: stack })
   const services = stack === undefined ? names : []
   await awaitDaemon(api, parseDurationMs(values.timeout))
-  const project = await readProject(api, services, original)
+  const project = await readProject(api, services, asCopy)
   const prune = values.prune || values.removeOrphans || removesOrphans(project)
   return { api, project, options: { ...values, services, prune } }
 }

@@ -29,6 +29,7 @@ import {
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
 import { fetchHistory } from './history.js'
+import { withNodePlatform } from './node-platform.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
@@ -106,10 +107,11 @@ export async function deploy(
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
   const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
+  const aimed = isDeployer ? await withNodePlatform(api, builds) : builds
   const builder =
     builds.length === 0
       ? undefined
-      : new Builder(builds, images, project.positions, environment, user.showStep)
+      : new Builder(aimed, images, project.positions, environment, user.showStep)
   let isDeployed = false
   try {
     const { stack, draft } = await prepareStack({

@@ -29,6 +29,13 @@ export async function readGitMessage(directory: string): Promise<string | undefi
   }
 }
 
+/** Returns the default branch of the remote `origin`, or else the current branch. Undefined if Git knows neither. */
+export async function findDefaultBranch(directory: string): Promise<string | undefined> {
+  const read = (ref: string) => git(directory, ['symbolic-ref', '--quiet', ref]).catch(() => undefined)
+  const ref = (await read('refs/remotes/origin/HEAD')) ?? (await read('HEAD'))
+  return ref?.replace(/^refs\/(remotes\/origin|heads)\//, '')
+}
+
 /**
  * Whether tracked files differ from the commit. `git status` has no flag that disables the repository's filters. So it
  * runs in a temporary repository without a config, which points to the real one's index and objects.

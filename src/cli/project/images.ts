@@ -10,6 +10,7 @@ import { readProject } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
 import { Builder } from '../deploy/builder.js'
 import { getBuildEngine } from '../deploy/deploy.js'
+import { withNodePlatform } from '../deploy/node-platform.js'
 import { buildOnOption, choiceOption, hostOption, collectRepeated } from '../flags.js'
 import { connect } from '../target.js'
 
@@ -75,8 +76,10 @@ export const buildCommand = new Command('build')
       call: { ...call, args: call.args.toSpliced(-1, 0, ...flags) },
     }))
     if (wanted.length === 0) return console.error('! no service has a build')
-    const { images, environment } = await getBuildEngine(connect(), target.buildOn)
-    await new Builder(wanted, images, project.positions, environment).build()
+    const api = connect()
+    const { images, environment, isDeployer } = await getBuildEngine(api, target.buildOn)
+    const aimed = isDeployer ? await withNodePlatform(api, wanted) : wanted
+    await new Builder(aimed, images, project.positions, environment).build()
   })
 
 /**

@@ -13,6 +13,7 @@ export interface UserRequest {
   readonly name: string
   readonly role: UserRole
   readonly stacks: readonly string[]
+  readonly previews?: { readonly stackName: string; readonly withData: boolean }
   readonly lifetimeSeconds: number
   readonly replace: boolean
 }

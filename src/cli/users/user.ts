@@ -105,10 +105,10 @@ const listCommand = new Command('ls')
   .addOption(formatOption('A table, or the users of /skep/v1/users'))
   .action(async ({ format }) => {
     const { users } = await call(connect(), 'GET /skep/v1/users')
-    const rows = users.map(({ name, role, stacks, expiresAt = '', credential = 'certificate' }) => [
+    const rows = users.map(({ name, role, stacks, previews, expiresAt = '', credential = 'certificate' }) => [
       name,
       role,
-      stacks.join(', ') || '(all)',
+      previews ? `(previews of ${previews.stackName})` : stacks.join(', ') || '(all)',
       `${formatRelativeTime(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
       credential === 'link' ? 'no passkey yet' : credential,
     ])

@@ -51,7 +51,8 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
 
   serve(app, inspectUploadOperation, async ({ access, params, query: { digest = '' } }, reply) => {
     const { view } = await access.manager()
-    if (!access.visibility.includes(params.id)) throw stackNotFound(params.id)
+    const hasPreviews = access.restriction?.user.previews?.original === params.id
+    if (!hasPreviews && !access.visibility.includes(params.id)) throw stackNotFound(params.id)
     if (!view.stacks.get(params.id)?.images.includes(digest)) return sendJson(reply, { isUploaded: false })
     const known = view.localImages.get(digest)
     const isHeld =
@@ -68,7 +69,7 @@ export const registerImageRoutes: Routes = (app, { env, backend, closing }) => {
   serve(app, uploadImageOperation, async ({ access, body, params: { id: stack } }, reply) => {
     const { control } = await access.manager()
     access.attempt = { action: `upload image ${stack}`, stack }
-    await access.check(() => access.restriction?.mustDeploy(stack))
+    await access.check(() => access.restriction?.mustUpload(stack))
     // Read the rest of the upload before responding, because a client that is still sending would get EPIPE.
     const digest = await getImageSource(backend.swarm)
       .receive(body.iterator({ destroyOnReturn: false }), access.restriction !== undefined)

@@ -14,6 +14,7 @@ import type { Change, Tx, View } from '../../store/store.js'
 import { findOriginService } from '../control/services/create.js'
 import { checkNoOverlap, listStacksOfUsers } from '../control/users.js'
 import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from '../deployer-rules/admission.js'
+import { coversCopy, makesCopiesOf } from '../deployer-rules/previews.js'
 import { judgeTasks, tooManyTasks } from '../deployer-rules/task-quota.js'
 
 /** A deployer's transaction. */
@@ -62,7 +63,11 @@ function checkTaskQuota({ tx, user }: UserWrite, stack: string, changes: readonl
   const before = listSpecs(byId.map((ofService) => ofService[0]?.before))
   const after = listSpecs(byId.map((ofService) => ofService.at(-1)?.after))
   const isNewCopy = changes.some(
-    ({ table, id, before }) => table === 'stackCopies' && id === stack && !before,
+    (change) =>
+      change.table === 'stackCopies' &&
+      change.id === stack &&
+      change.after?.state !== 'removing' &&
+      (change.before === undefined || change.before.state === 'removed'),
   )
   const scope = { view: tx, stack }
   const violation = tooManyTasks(scope, before, after) ?? (isNewCopy ? judgeTasks(scope, 1) : undefined)
@@ -88,13 +93,17 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'tasks':
       return deploys(change.before?.serviceAnnotations.labels[stackLabel])
     case 'stacks':
-      return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
+      // The images of a new copy are uploaded for its original.
+      if (!deploys(change.id) && !makesCopiesOf(user, change.id)) return false
+      return String(change.before?.grants ?? '') === String(change.after?.grants)
     case 'variables':
       return deploys((change.after ?? change.before)?.stack)
     case 'logins':
       return change.id === user.fingerprint
     case 'stackCopies':
-      return [change.before, change.after].every((copy) => !copy || (deploys(copy.original) && !copy.isDrill))
+      return [change.before, change.after].every(
+        (copy) => !copy || (user.role === 'deploy' && !copy.isDrill && coversCopy(user, copy.id, copy)),
+      )
     case 'standbyPairs':
       return user.stacks.some((stack) => isNamedAfter(stack, change.id))
     case 'localVolumes': {

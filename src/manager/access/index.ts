@@ -8,18 +8,18 @@ import { memoize } from '../../env/memoize.js'
 import type { ApiCaller } from '../../model/access/access.js'
 import type { Visibility } from '../../model/access/visibility.js'
 import { errorText, hasCode } from '../../model/errors.js'
-import type { Task, User } from '../../model/objects.js'
+import type { StackCopyTerms, Task, User } from '../../model/objects.js'
 import { auditText } from '../../model/access/audit.js'
 import { furtherRefusals, type AuditAttempt, type AuditEntry } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import type { SwarmEvent } from '../events/event.js'
 import { buildControl, getWrite } from '../forwarding-control.js'
-import { mustAllowExec, mustDeploy, findUser } from '../deployer-rules/admission.js'
+import { mustAllowExec, mustCopy, mustDeploy, mustUpload, findUser } from '../deployer-rules/admission.js'
 import { describeWrite } from './describe.js'
 import { toAuditOutcome } from './outcome.js'
 import { confineRequest } from './requests.js'
-import { getUserVisibility, restrictedView, seesName, seesEvent } from './restricted-view.js'
+import { getUserVisibility, restrictedView, seesName, seesEvent, seesVariables } from './restricted-view.js'
 
 export { authorizingControl } from './authorize.js'
 
@@ -29,10 +29,15 @@ export interface Restriction {
   /** The store, filtered to the objects that this user may see. */
   readonly view: View
   readonly seesLocalVolume: (name: string) => boolean
+  readonly seesVariables: (stack: string) => boolean
   readonly seesEvent: (event: SwarmEvent) => boolean
   readonly visibility: Visibility
   /** @throws {SwarmError} PermissionDenied. */
   readonly mustDeploy: (stack: string) => void
+  /** @throws {SwarmError} PermissionDenied. */
+  readonly mustUpload: (stack: string) => void
+  /** @throws {SwarmError} PermissionDenied. */
+  readonly mustCopy: (name: string, terms: StackCopyTerms) => void
   /** @throws {SwarmError} PermissionDenied. */
   readonly mustAllowExec: (task: Task) => void
 }
@@ -156,6 +161,7 @@ export class AccessControl {
     const user = this.#view.users.get(caller.name)
     if (user === undefined) return undefined
     if (user.role === 'admin') return attempt.stack
+    if (user.previews !== undefined) return user.previews.original
     if (user.stacks.length === 1) return user.stacks[0]
     return user.stacks.find((stack) => stack === attempt.stack)
   }
@@ -167,9 +173,12 @@ const getRestriction = memoize((user: User, whole: View): Restriction => {
     user,
     view,
     seesLocalVolume: (name) => seesName(whole, user, 'volume', name),
+    seesVariables: (stack) => seesVariables(user, stack),
     seesEvent: (event) => seesEvent(whole, user, event),
     visibility: getUserVisibility(user),
     mustDeploy: (stack) => void mustDeploy(user, 'stack', stack, stack),
+    mustUpload: (stack) => mustUpload(user, stack),
+    mustCopy: (name, terms) => mustCopy(user, name, terms),
     mustAllowExec: (task) => mustAllowExec(user, whole, task),
   }
 })

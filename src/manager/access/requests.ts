@@ -8,9 +8,11 @@ import type { Control, StackSpec, WriteArgs } from '../control/interface.js'
 import { findConfig, findNetwork, findSecret, findService } from '../control/lookup.js'
 import {
   mustAllowSpec,
+  mustCopy,
   mustDeploy,
   mustHaveNoViolation,
   mustOwnService,
+  mustUpload,
   findViolations,
   findStoredViolations,
   type SpecKind,
@@ -84,10 +86,11 @@ function createConfiners(user: User, whole: View): Confiners {
       return args
     },
     removeStack: (args) => ({ ...args, name: mustDeploy(user, 'stack', args.name, args.name) }),
-    createStackCopy: (args) => ({
-      ...args,
-      original: mustDeploy(user, 'stack', args.original, args.original),
-    }),
+    createStackCopy(args) {
+      const { name, original, isSealed, restores } = args
+      mustCopy(user, name, { original, isSealed, ...(restores.length === 0 && { isEmpty: true }) })
+      return args
+    },
     removeService: (args) => ({ ...args, id: ownServiceId(args.id) }),
     createNetwork: ({ spec }) => ({ spec: checkSpec('network', spec) }),
     removeNetwork: (args) => ({ ...args, id: findNetwork(view, args.id).id }),
@@ -97,7 +100,10 @@ function createConfiners(user: User, whole: View): Confiners {
     createConfig: ({ spec }) => ({ spec: checkSpec('config', spec) }),
     updateConfig: (args) => ({ ...args, id: findConfig(view, args.id).id }),
     removeConfig: (args) => ({ ...args, id: findConfig(view, args.id).id }),
-    uploadImage: (args) => ({ ...args, stack: mustDeploy(user, 'stack', args.stack, args.stack) }),
+    uploadImage(args) {
+      mustUpload(user, args.stack)
+      return args
+    },
     changeVariables: (args) => ({ ...args, stack: mustDeploy(user, 'stack', args.stack, args.stack) }),
     // No route of the API leads to these. The leader checks that the login is the user's.
     registerPasskey: (args) => args,
@@ -107,7 +113,8 @@ function createConfiners(user: User, whole: View): Confiners {
       const { name, stack, leaveData, asCopy } = args
       // A planned copy is not yet among the user's stacks. The leader checks that its name is free.
       const original = asCopy?.original
-      mustDeploy(user, 'stack', original ?? name, original ?? name)
+      if (asCopy === undefined) mustDeploy(user, 'stack', name, name)
+      else mustCopy(user, name, asCopy)
       checkSize(stack)
       mustBeNamed([name], 'leaveData', leaveData)
       if (stack.originals !== undefined) {

@@ -7,7 +7,7 @@ import { mapValues } from '../../env/own.js'
 import { listGrantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
 import { isHookLabel, maskHookVariables } from '../../model/labels/hooks.js'
 import { hidden, type Visibility } from '../../model/access/visibility.js'
-import type { BucketWitness, Config, Meta, User } from '../../model/objects.js'
+import type { BucketWitness, Config, Meta, PreviewRights, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
@@ -50,8 +50,24 @@ export function seesEvent(view: View, user: User, { type, id, attributes }: Swar
   return restrictedView(user, view)[table].get(objectId) !== undefined
 }
 
-function isGranted(view: View, { stacks }: User, kind: GrantKind, name = ''): boolean {
-  return stacks.some((stack) => listGrantsOfKind(view.stacks.get(stack)?.grants, kind).includes(name))
+function isGranted(view: View, user: User, kind: GrantKind, name = ''): boolean {
+  const grants = user.stacks.flatMap((stack) => view.stacks.get(stack)?.grants ?? [])
+  if (user.previews !== undefined && (kind === 'secret' || kind === 'config')) {
+    const original = view.stacks.get(user.previews.original)
+    grants.push(...listPreviewGrants(user.previews, original?.grants))
+  }
+  return listGrantsOfKind(grants, kind).includes(name)
+}
+
+/** Returns the original's grants from which its previews derive theirs. Only its data needs its secrets. */
+function listPreviewGrants({ withData }: PreviewRights, grants: readonly string[] = []): readonly string[] {
+  return withData ? grants : grants.filter((grant) => !grant.startsWith('secret='))
+}
+
+/** Whether a user may list the stored variables of a stack. */
+export function seesVariables(user: User, stack: string): boolean {
+  if (user.previews?.withData && user.previews.original === stack) return true
+  return getUserVisibility(user).includes(stack)
 }
 
 /**
@@ -167,7 +183,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     removedStacks: where(view.removedStacks, ({ id }) => visibility.includes(id)),
     variables: where(
       view.variables,
-      ({ stack }) => visibility.includes(stack),
+      ({ stack }) => seesVariables(user, stack),
       (variable) => ({ ...variable, value: hidden, formerValues: [] }),
     ),
     // The error of a restore may name the backup target.
@@ -202,7 +218,11 @@ export const restrictedView = memoize((user: User, view: View): View => {
     }),
     users: where(view.users, ({ id }) => id === user.id),
     logins: where(view.logins, ({ id }) => id === user.fingerprint),
-    stacks: where(view.stacks, ({ id }) => visibility.includes(id)),
+    stacks: table(view.stacks, (access) => {
+      if (user.previews?.original === access.id)
+        return { ...access, grants: listPreviewGrants(user.previews, access.grants) }
+      return visibility.includes(access.id) ? access : undefined
+    }),
     audit: where(
       view.audit,
       ({ stack, concernsAllStacks }) => concernsAllStacks ?? visibility.includes(stack),

@@ -5,6 +5,7 @@ import type { RotationStep } from '../../model/cluster/key-rotation.js'
 import type {
   ComposeService,
   StackCopy,
+  PreviewRights,
   StackCopyTerms,
   StackSource,
   UnsetVariables,
@@ -103,6 +104,7 @@ export interface NewUser {
   readonly name: string
   readonly role: UserRole
   readonly stacks: readonly string[]
+  readonly previews?: PreviewRights
   readonly lifetimeMs: number
   readonly replace: boolean
 }

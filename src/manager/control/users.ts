@@ -21,6 +21,7 @@ import {
 } from '../../model/access/access.js'
 import { getDashboardHost } from '../../model/access/login.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
+import { previewUserFeature, requireFeature } from '../../model/cluster/cluster-version.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess, User } from '../../model/objects.js'
@@ -62,12 +63,15 @@ export async function addUser(
 }
 
 /** @throws {SwarmError} InvalidArgument. */
-export function checkNewUser({ name, role, stacks, lifetimeMs }: NewUser): void {
+export function checkNewUser({ name, role, stacks, previews, lifetimeMs }: NewUser): void {
   if (!/^[a-z\d][a-z\d_.@-]{0,63}$/.test(name) || name === localCallerName)
     throw badRequest(
       `invalid user name "${name}": use up to 64 of a-z, 0-9 and _.@-, but not "${localCallerName}"`,
     )
-  if (role === 'deploy' && stacks.length === 0) throw badRequest('the role deploy needs a stack: name one')
+  if (previews !== undefined && (role !== 'deploy' || stacks.length > 0))
+    throw badRequest('a user for previews has the role deploy, and no stacks: name none')
+  if (role === 'deploy' && stacks.length === 0 && previews === undefined)
+    throw badRequest('the role deploy needs a stack: name one')
   if (role === 'admin' && stacks.length > 0) throw badRequest('the role admin covers all stacks: name none')
   if (!(lifetimeMs >= 1000 && lifetimeMs <= maxLifetimeMs))
     throw badRequest('a user must expire after one second to ten years')
@@ -76,9 +80,13 @@ export function checkNewUser({ name, role, stacks, lifetimeMs }: NewUser): void 
 /** Creates or replaces a user that has passed `checkNewUser`. */
 export function storeUser(
   tx: Tx,
-  { name, role, stacks, lifetimeMs, replace }: NewUser,
+  { name, role, stacks, previews, lifetimeMs, replace }: NewUser,
   credential: Pick<User, 'fingerprint' | 'usesPasskey'>,
 ): User {
+  if (previews !== undefined) {
+    requireFeature(tx, previewUserFeature)
+    checkStackName(tx, previews.original)
+  }
   const before = tx.users.get(name)
   if (before !== undefined) {
     if (!replace)
@@ -90,10 +98,22 @@ export function storeUser(
       throw wrongState(
         `user ${name} has only ${before.stacks.join(', ')}, and would read all stacks: name its stacks again, or remove the user first`,
       )
+    // Pull requests have this user's credential.
+    if (before.previews !== undefined && previews === undefined)
+      throw wrongState(
+        `user ${name} has only previews: renew it with 'skep ci setup --replace', or remove the user first`,
+      )
     removeUser(tx, { name })
   }
   const expiresAtMs = tx.nowMs + lifetimeMs
-  const user = tx.create('users', { id: name, role, stacks, expiresAtMs, ...credential })
+  const user = tx.create('users', {
+    id: name,
+    role,
+    stacks,
+    ...(previews && { previews }),
+    expiresAtMs,
+    ...credential,
+  })
   for (const stack of stacks) checkStackName(tx, stack)
   forgetFormerUsers(tx)
   return user

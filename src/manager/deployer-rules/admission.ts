@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { memoize } from '../../env/memoize.js'
 import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
-import type { Task, User } from '../../model/objects.js'
+import type { StackCopyTerms, Task, User } from '../../model/objects.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -18,6 +18,7 @@ import {
   maxViolations,
   type Violation,
 } from './rule.js'
+import { coversCopy, makesCopiesOf, mustBePreview } from './previews.js'
 import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
 import { nameField } from '../../model/stacks/compose-keys.js'
 
@@ -72,8 +73,11 @@ function checkSession(view: View, { name, fingerprint, session }: ApiCaller, now
 
 /** Adds the copies of a user's stacks to `stacks`. */
 export function addCopies(view: View, user: User): User {
-  const copies = user.stacks.flatMap((stack) => view.stackCopies.by('original', stack))
-  const names = copies.flatMap(({ id, isDrill }) => (isDrill ? [] : id))
+  const originals = user.previews === undefined ? user.stacks : [user.previews.original]
+  const names = originals
+    .flatMap((stack) => view.stackCopies.by('original', stack))
+    .filter((copy) => !copy.isDrill && coversCopy(user, copy.id, copy))
+    .map(({ id }) => id)
   return names.length === 0 ? user : withCopies(user, ...names)
 }
 
@@ -89,11 +93,26 @@ const withCopies = memoize((user: User, ...copies: readonly string[]): User => (
  */
 export function mustDeploy(user: User, kind: string, name: string, stack: string | undefined): string {
   if (user.role === 'deploy' && stack !== undefined && user.stacks.includes(stack)) return stack
+  if (user.previews !== undefined) {
+    const text = `it may change only its previews of ${user.previews.original}. Deploy one with --from`
+    throw refusalError(user.id, { kind, name, field: `Labels[${stackLabel}]`, text })
+  }
   const text =
     user.role === 'deploy'
       ? `it is not part of ${user.stacks.join(' or ')}. Deploy it as part of that stack, or give it this label`
       : `the role ${user.role} changes nothing`
   throw refusalError(user.id, { kind, name, field: `Labels[${stackLabel}]`, text })
+}
+
+/** @throws {SwarmError} PermissionDenied unless the user may upload images for the stack, or for its copies. */
+export function mustUpload(user: User, stack: string): void {
+  if (!makesCopiesOf(user, stack)) mustDeploy(user, 'stack', stack, stack)
+}
+
+/** @throws {SwarmError} PermissionDenied unless the user may make this copy. The leader checks that its name is free. */
+export function mustCopy(user: User, name: string, terms: StackCopyTerms): void {
+  if (user.previews === undefined) mustDeploy(user, 'stack', terms.original, terms.original)
+  else mustBePreview(user, name, terms)
 }
 
 /** A violation in one object. */

@@ -39,14 +39,16 @@ export function tooManyTasks(
 
 /**
  * Returns a violation if a stack cannot have this many tasks. A stack shares its limit with its copies. Each of them
- * counts as at least one task, because its data takes space even without services.
+ * counts as at least one task, because its data or its variables take space even without services.
  */
 export function judgeTasks(scope: StackScope, tasks: number): Violation | undefined {
   const { view, stack } = scope
   const original = findOriginal(scope) ?? stack
   const copies = view.stackCopies
     .by('original', original)
-    .flatMap(({ id, isDrill, state }) => (isDrill || state === 'removing' ? [] : id))
+    .filter(({ isDrill, state }) => !isDrill && state !== 'removing')
+    .filter(({ id, state }) => state !== 'removed' || view.variables.countBy('stack', id) > 0)
+    .map(({ id }) => id)
   let total = tasks
   for (const other of [original, ...copies].filter((name) => name !== stack)) {
     const specs = view.services.by('stack', other).map(({ spec }) => spec)

@@ -10,7 +10,13 @@ const longestNoticeMs = 21 * 24 * 3600_000
 /** A short-lived credential causes the warning only during this last fraction of its lifetime. */
 const noticeFraction = 1 / 4
 
-export function renewalCommand({ id, role, stacks, usesPasskey }: User): Argv {
+export function renewalCommand({ id, role, stacks, usesPasskey, previews }: User): Argv {
+  if (previews !== undefined)
+    return argv('skep ci setup -p', previews.original, {
+      '--replace': true,
+      ...(previews.withData && { '--with-data': true }),
+      '--output': `../${previews.original}-ci.txt`,
+    })
   return argv(
     'skep user add',
     id,

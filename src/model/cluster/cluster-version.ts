@@ -59,6 +59,10 @@ export const stackCopyFeature: FeatureGate = {
   writes: ['createStackCopy'],
 }
 
+export const emptyCopyFeature: FeatureGate = { since: 4, title: "a copy without its original's variables" }
+export const removedCopyFeature: FeatureGate = { since: 4, title: 'the record of a removed copy' }
+export const previewUserFeature: FeatureGate = { since: 4, title: 'a user for previews' }
+
 export const storedVariablesFeature: FeatureGate = {
   since: 3,
   title: 'storing variables',

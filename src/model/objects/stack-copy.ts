@@ -9,6 +9,8 @@ export interface StackCopyTerms {
   /** The name of the stack whose backups fill the copy, and whose users and grants apply to it. */
   readonly original: string
   readonly isSealed: boolean
+  /** Set if it has none of the original's data, and so none of its variables. Since cluster version 4. */
+  readonly isEmpty?: true
 }
 
 /**
@@ -16,7 +18,10 @@ export interface StackCopyTerms {
  * stack's volumes are deleted, so that nothing runs on them without the seal.
  */
 export interface StackCopy extends Meta, StackCopyTerms {
-  readonly state: (typeof stackCopyStates)[number]
+  /** A `removed` copy has only its name and its own variables left. That state exists since cluster version 4. */
+  readonly state: (typeof stackCopyStates)[number] | 'removed'
+  /** Set if no user has asked for its removal. */
+  readonly hasExpired?: true
   /** Why the copy has failed. */
   readonly error?: string
   /** Why the leader cannot delete the copy's volumes yet. */

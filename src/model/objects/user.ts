@@ -15,6 +15,15 @@ export interface User extends Meta {
   readonly fingerprint: string
   /** Set if the user has a `Login` instead of a certificate. Since cluster version 3. */
   readonly usesPasskey?: true
+  /** Set for a deployer without `stacks`, who has only the previews of a stack. Since cluster version 4. */
+  readonly previews?: PreviewRights
+}
+
+/** Lets a user make sealed copies of a stack, with names such as `shop-pr-7`. It gives no access to that stack. */
+export interface PreviewRights {
+  readonly original: string
+  /** Whether the copies may have the original's data. The user can then read its stored variables. */
+  readonly withData: boolean
 }
 
 /**

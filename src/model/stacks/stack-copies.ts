@@ -14,6 +14,11 @@ export function toCopyName(copy: string, original: string, name: string): string
   return copy + name.slice(original.length)
 }
 
+/** Returns how the names of a stack's previews start: `shop-pr-` for `shop`. */
+export function getPreviewPrefix(original: string): string {
+  return `${original.replaceAll('_', '-')}-pr-`
+}
+
 /** Returns the host name that a copy gets in place of one of its original's, such as `staging.shop.example.org`. */
 export function toCopyHost(copy: string, host: string): string {
   return host.replace(/^(\*\.)?/, `$1${copy}.`)

@@ -4,7 +4,15 @@ import { example, flag, int64, list, struct, text, texts, type Spec } from '../.
 import { operation } from './operation.js'
 import { objectResponse, oneOf, openEnum, optional, requestStruct, responseStruct, time } from './response.js'
 
-const stacks = texts('The stacks of the user. Empty for an administrator, and for a viewer of all stacks.')
+const stacks = texts(
+  'The stacks of the user. Empty for an administrator, a viewer of all stacks, and a user for previews.',
+)
+
+const previewFields = {
+  stackName: text('The original. The names of its previews start with `STACK-pr-`.'),
+  withData: flag("The previews may have the original's data. The user can then read its stored variables."),
+}
+const previewsText = 'For a deployer without stacks: it may make only sealed copies of this stack.'
 
 const UserSchema = responseStruct(
   'User',
@@ -17,6 +25,7 @@ const UserSchema = responseStruct(
       '`view` reads, `deploy` (experimental) also changes its stacks, and `admin` may do everything.',
     ),
     stacks,
+    previews: optional(responseStruct('UserPreviews', previewFields, previewsText)),
     expiresAt: optional(time('Time at which the credential ends.')),
     credential: optional(
       openEnum(
@@ -48,6 +57,7 @@ const UserRequestSchema = requestStruct(
     name: text('Up to 64 of `a-z`, `0-9` and `_.@-`.'),
     role: oneOf(userRoles, 'What the user may do. The role `deploy` is experimental.'),
     stacks: optional(stacks),
+    previews: optional(requestStruct('UserPreviewsRequest', previewFields, previewsText)),
     lifetimeSeconds: int64('Time until the credential ends.'),
     csr: text('A certificate signing request in PEM. Only its public key counts.'),
     replace: optional(flag('Replaces a user with this name, whose credential then ends.')),
@@ -103,7 +113,7 @@ export type CredentialResponse = Spec<typeof CredentialSchema>
 /** What a new user gets with its stacks, and what it lacks. */
 export type Handover = Pick<CredentialResponse, keyof typeof handover>
 
-const { csr: _csr, ...newUser } = UserRequestSchema.properties
+const { csr: _csr, previews: _previews, ...newUser } = UserRequestSchema.properties
 
 const InvitationRequestSchema = requestStruct(
   'UserInviteRequest',

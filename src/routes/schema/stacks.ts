@@ -510,6 +510,7 @@ export const stackOperations = {
       message: deployArguments.message,
       from: text('Plans the deployment that would follow `StackCopyCreate` with this original.'),
       unsealed: flag('With `from`: the copy would have no seal.'),
+      empty: flag('With `from`: the copy would have no data.'),
     },
   }),
   deploySpecs: operation({

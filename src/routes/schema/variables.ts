@@ -7,7 +7,7 @@ const VariableSchema = responseStruct(
   {
     name: example('DB_PASSWORD', text('Name of the variable.')),
     value: optional(text('Its value. Viewers do not get it.')),
-    stackName: text('The stack that stores it. A copy also has the variables of its original.'),
+    stackName: text('The stack that stores it. A copy with data also has the variables of its original.'),
     updatedAt: time('When it got this value.'),
   },
   'A variable that the swarm stores for the deployments of a stack.',

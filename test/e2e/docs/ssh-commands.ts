@@ -50,7 +50,10 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep user grant hello port=8443', /8443/],
   ['skep user ls', /^ci /m],
   ['skep user rm ci', /ci/],
-  [`${inProject} skep ci setup --output ~/hello-ci.txt --yes && skep user rm hello-ci`, /-p hello deploy/],
+  [
+    `${inProject} skep ci setup --output ~/hello-ci.txt --yes && skep user rm hello-ci && skep user rm hello-ci-preview`,
+    /-p hello deploy/,
+  ],
   [`${inProject} echo A=1 | skep env import -`, /Stored A/],
   [`${inProject} echo 2 | skep env set B`, /Stored B/],
   [`${inProject} skep env ls --values`, /^B .* 2$/m],

@@ -125,11 +125,12 @@ suite(`a team follows ${page}`, { skip }, () => {
 
   test('CI makes, updates and removes a preview', () =>
     whileVisited(async () => {
-      await run(`gh() { cat >../secret; }; ${block('skep ci setup')}`)
+      await run(`gh() { cat >../$3; }; ${block('skep ci setup').replace('--output', '--with-data --output')}`)
       const read = (name: string) => readFileSync(join(lab.directory, name), 'utf8')
       const values = {
         ...publishDownload(lab.directory),
-        SKEP_CONTEXT: read('secret'),
+        SKEP_PREVIEW_CONTEXT: read('SKEP_PREVIEW_CONTEXT'),
+        SKEP_PREVIEW_ENV: '',
         'github.event_name': 'pull_request',
         'github.event.number': '7',
         'github.event.repository.private': 'true',

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
+import { eventually } from '../../lib/eventually.js'
 
 const describeShop = (volume: string) => `services:
   db:
@@ -56,4 +57,30 @@ test('an empty copy is planned, made, kept sealed, refreshed and removed', async
   await run('down pr-1 --volumes --yes')
   assert.equal(await isCopy(), false)
   assert.deepEqual((await run('volume ls')).match(/\S+_data/g), ['shop_data'])
+
+  await t.test('it inherits no variable, and keeps its own', async () => {
+    writeFileSync(file, "services: { web: { image: app, environment: ['KEY=${KEY:-none}'] } }")
+    const readKey = async () =>
+      /KEY=(\w+)/.exec((await node.skepd.request('GET', '/services/pr-1_web')).text)?.[1]
+    await run('env set -p shop KEY=live')
+    await run(`${preview} -d`)
+    assert.equal(await readKey(), 'none')
+    await run('env set -p pr-1 KEY=test')
+    await run('down pr-1 --volumes --yes')
+    await run(`${preview} -d`)
+    assert.equal(await readKey(), 'test')
+  })
+
+  await t.test('after an expiry, a deployment makes no ordinary stack', async () => {
+    await run(`${preview} -d --yes --expires 2s`)
+    await eventually('the expiry', async () => !(await isCopy()))
+    assert.match(
+      await run('deploy -p pr-1', 1),
+      /has expired.*skep deploy -p pr-1 --from shop.*skep env rm -p pr-1 KEY.* and .skep down pr-1 --volumes/s,
+    )
+    await run('env rm -p pr-1 KEY')
+    assert.match(await run('deploy -p pr-1', 1), /has expired/)
+    await run('down pr-1 --volumes --yes')
+    assert.doesNotMatch(await run('deploy -p pr-1 -d'), /copy/)
+  })
 })

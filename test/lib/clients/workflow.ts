@@ -7,6 +7,12 @@ import { parse } from 'yaml'
 import { formatWorkflow } from '../../../src/features/team/cli/workflow.js'
 import { commandLine } from '../../../src/model/text/shell.js'
 
+interface Job {
+  readonly if: string
+  readonly env?: Step['env']
+  readonly steps: readonly Step[]
+}
+
 interface Step {
   readonly if?: string
   readonly run?: string
@@ -20,7 +26,7 @@ interface Step {
  * event is a push.
  */
 export function workflowScript(workflow: string, values: Readonly<Record<string, string>>): string {
-  const { jobs } = parse(workflow) as { jobs: Record<string, { steps: readonly Step[] }> }
+  const { jobs } = parse(workflow) as { jobs: Record<string, Job> }
   const expand = (value: string) =>
     value.replace(
       /\$\{\{ (?:secrets\.|vars\.)?([\w.]+) }}/g,
@@ -32,9 +38,11 @@ export function workflowScript(workflow: string, values: Readonly<Record<string,
     return (`'${event[name]}'` === value) === (operator === '==')
   }
   const lines = Object.values(jobs)
-    .flatMap(({ steps }) => steps)
+    // The other conditions of a job exclude forks.
+    .filter((job) => holds(job.if))
+    .flatMap(({ env, steps }) => steps.map((step) => ({ ...step, env: { ...env, ...step.env } })))
     .filter((step) => step.if?.split(' && ').every(holds) ?? true)
-    .flatMap(({ run, env = {} }) => {
+    .flatMap(({ run, env }) => {
       if (run === undefined) return []
       const variables = Object.entries(env).map(([name, value]) => `${name}=${expand(value)}`)
       const step = commandLine(['env', ...variables, 'bash', '-ec', run])
@@ -48,7 +56,9 @@ export const exampleWorkflow = formatWorkflow({
   branch: 'main',
   directory: '.',
   flags: [],
-  hasBackups: true,
+  envFile: '.env',
+  platform: 'linux/arm64',
+  withData: true,
 })
 
 /** Builds the download of `skep` into a directory, as version 1.2.3, and returns the workflow's variables for it. */
@@ -56,7 +66,7 @@ export function publishDownload(out: string) {
   const build = `import { buildCli } from './packaging/formats.mjs'; buildCli(${JSON.stringify({ out, version: '1.2.3' })})`
   execFileSync(process.execPath, ['--input-type=module', '--eval', build])
   const sum = createHash('sha256').update(readFileSync(`${out}/skep`))
-  return { SKEP_URL: `file://${out}/skep`, SKEP_SHA256: sum.digest('hex') }
+  return { SKEP_URL: `file://${out}/skep`, SKEP_SHA256: `${sum.digest('hex')}  build/packages/skep` }
 }
 
 /** Returns the workflow's steps that download `skep`, as a script that leaves it and this Node.js on the PATH. */

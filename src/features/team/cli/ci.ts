@@ -1,9 +1,12 @@
 import { accessSync, constants, existsSync } from 'node:fs'
-import { dirname, relative } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { Command } from 'commander'
 import { confirm } from '../../../cli/ask.js'
 import { addProjectFlags, projectFlags } from '../../../cli/compose/flags.js'
+import { fetchVariables } from '../../../cli/compose/stored-variables.js'
 import { findRepository } from '../../../cli/deploy/check-sources.js'
+import { findDefaultBranch } from '../../../cli/deploy/git-message.js'
+import { fetchNodePlatform } from '../../../cli/deploy/node-platform.js'
 import { hostOption } from '../../../cli/flags.js'
 import { relabelSwarm } from '../../../cli/label/command.js'
 import { getCurrentStack, listStackServices } from '../../../cli/names/index.js'
@@ -20,58 +23,81 @@ import { formatWorkflow } from './workflow.js'
 const listenLabel = 'skep.access.listen'
 
 const setupCommand = addProjectFlags(new Command('setup'))
-  .summary('Create a user for CI, and print a workflow')
+  .summary('Create users for CI, and print a workflow')
   .description(
     `Creates the user STACK-ci, who may deploy only this directory's stack and its copies, and offers the grants that it
-needs. Prints a workflow for GitHub Actions, which deploys each push and gives each pull request a preview.`,
+needs. Pull requests get the user STACK-ci-preview, who has only previews. Prints a workflow for GitHub Actions, which
+deploys each push and gives each pull request a preview.`,
   )
   .requiredOption(
     '-o, --output <FILE>',
-    'A file outside the repository, for the value of the secret SKEP_CONTEXT',
+    "A file outside the repository, for production's credential. FILE.preview gets that of the previews",
   )
-  .option('--branch <NAME>', 'The branch that production runs', 'main')
+  .option('--branch <NAME>', "The branch that production runs (default: the repository's default branch)")
+  .option(
+    '--with-data',
+    "Give the previews production's data. Pull requests can then read its variables",
+    false,
+  )
   .addOption(expiresOption())
-  .option('--replace', 'Renew the user, whose old credential then ends', false)
+  .option('--replace', 'Renew the users, whose old credentials then end', false)
   .option('-y, --yes', 'Open the port for users, and grant what the stack needs, without asking', false)
   .addOption(hostOption())
-  .action(async ({ output, branch, expires, replace, yes }) => {
+  .action(async ({ output, branch: chosenBranch, withData, expires, replace, yes }) => {
     const stack = getCurrentStack()
     const repository = findRepository(process.cwd())
-    checkOutput(output, repository, replace)
+    const previewOutput = `${output}.preview`
+    for (const path of [output, previewOutput]) checkOutput(path, repository, replace)
+    const branch = chosenBranch ?? (await findDefaultBranch(process.cwd())) ?? 'main'
     const api = connect()
     const services = await listStackServices(api, stack)
     if (services.length === 0)
       throw new Error(
         `stack ${stack} does not run: deploy it first, so that Skep knows the ports and domains it needs`,
       )
+    if (withData && !services.some(({ spec }) => spec.Labels?.['skep.backup'] !== undefined))
+      throw new Error(
+        `stack ${stack} has no backups for its previews: add skep.backup, or leave out --with-data`,
+      )
     await openUserPort(api, yes)
 
-    const request = {
-      name: `${stack}-ci`,
-      role: 'deploy',
-      stacks: [stack],
-      lifetimeSeconds: expires,
-      replace,
-    } as const
+    const common = { role: 'deploy', lifetimeSeconds: expires, replace } as const
+    const previews = { stackName: stack, withData }
+    // This user comes first, because an older swarm refuses it. Production's credential then stays valid.
+    await createUser(
+      api,
+      { ...common, name: `${stack}-ci-preview`, stacks: [], previews },
+      yes,
+      saveTo(previewOutput),
+    )
     const {
       user,
       host,
       hosts = [host],
-    } = await createUser(api, request, yes, async (credential) =>
-      writePrivate(output, `${(await packContext(credential)).toString('base64')}\n`),
-    )
+    } = await createUser(api, { ...common, name: `${stack}-ci`, stacks: [stack] }, yes, saveTo(output))
     printUnwrapped(
       formatWorkflow({
         stack,
         branch,
         directory: relative(repository ?? '', '') || '.',
         flags: listProjectFlags(),
-        hasBackups: services.some(({ spec }) => spec.Labels?.['skep.backup'] !== undefined),
+        envFile: getDefaultEnvFile(),
+        platform: await fetchNodePlatform(api),
+        withData,
       }),
     )
     console.error(
-      `User ${user.name} may connect to ${hosts.join(', ')} until ${timeText(user.expiresAt)}. Give GitHub its credential, and then delete the file:\n${commandIndent}gh secret set SKEP_CONTEXT <${commandLine([output])}`,
+      [
+        `Both users may connect to ${hosts.join(', ')} until ${timeText(user.expiresAt)}. On GitHub, create the environment production, and allow only the branch ${branch} in it. Give GitHub the credentials, and then delete the files:`,
+        `${commandIndent}gh secret set SKEP_CONTEXT --env production <${commandLine([output])}`,
+        `${commandIndent}gh secret set SKEP_PREVIEW_CONTEXT <${commandLine([previewOutput])}`,
+      ].join('\n'),
     )
+    const names = (await fetchVariables(api, stack)).map(({ name }) => name)
+    if (names.length > 0)
+      console.error(
+        `An empty preview gets none of production's values for ${names.join(', ')}. Put an env file with its own into the secret SKEP_PREVIEW_ENV.`,
+      )
   })
 
 export const ciCommand = new Command('ci')
@@ -79,6 +105,9 @@ export const ciCommand = new Command('ci')
   .description('Sets up deployments from GitHub Actions. Other systems can run the same commands.')
   .helpCommand(false)
   .addCommand(setupCommand)
+
+const saveTo = (path: string) => async (credential: Parameters<typeof packContext>[0]) =>
+  writePrivate(path, `${(await packContext(credential)).toString('base64')}\n`)
 
 /** Runs before the user is created, because a credential that cannot be written would be lost. */
 function checkOutput(output: string, repository: string | undefined, replace: boolean): void {
@@ -106,4 +135,10 @@ function listProjectFlags(): readonly string[] {
     ...file.flatMap((path) => ['-f', relative('', path)]),
     ...profile.flatMap((name) => ['--profile', name]),
   ]
+}
+
+/** Compose reads `.env` in the project's directory, which is by default that of its first file. */
+function getDefaultEnvFile(): string {
+  const { file: [first = '.'] = [], projectDirectory = dirname(first) } = projectFlags
+  return relative('', join(projectDirectory, '.env'))
 }

@@ -9,6 +9,7 @@ import { env } from '../../../cli/env.js'
 import { tolerating, type DaemonClient } from '../../../client/daemon-client.js'
 import type { Project } from '../../../compose/project.js'
 import { errorText } from '../../../model/errors.js'
+import type { StackCopyTerms } from '../../../model/objects.js'
 import { formatBytes } from '../../../model/text/units.js'
 import { call } from '../../../routes/call.js'
 import type { RouteResponse } from '../../../routes/schema/index.js'
@@ -27,7 +28,7 @@ const pollSeconds = 1
 export const deployCommand = buildFullDeployCommand()
   .option('--from <STACK>', "Deploy a sealed copy on this stack's backups, or refresh the copy's data")
   .option('--at <TIME|AGE>', 'With --from: take the last backups until then, such as 24h or 2027-01-07')
-  .option('--empty', 'With --from: start without data')
+  .option('--empty', "With --from: start without data, and without that stack's variables")
   .option('--unsealed', 'With --from: allow a way out, ports, schedules, backups and open sites')
   .option('--expires <DURATION>', 'With --from: remove the copy this long after its last deployment')
   .action(async (names, { from, at, empty, unsealed, expires, ...values }) => {
@@ -40,11 +41,16 @@ export const deployCommand = buildFullDeployCommand()
     const [stray] = Object.keys(flags)
     if (from === undefined && stray !== undefined)
       throw new Error(`--${stray} is for a copy: add --from STACK`)
-    const { api, project, options } = await readDeployment(names, values, from)
+    const asCopy = from === undefined ? undefined : toTerms({ ...flags, from })
+    const { api, project, options } = await readDeployment(names, values, asCopy)
     process.exitCode = await (from === undefined
       ? deploy(api, project, options)
       : deployCopy(api, project, options, { ...flags, from }))
   })
+
+function toTerms({ from, unsealed, empty }: CopyFlags): StackCopyTerms {
+  return { original: from, isSealed: !unsealed, ...(empty && { isEmpty: empty }) }
+}
 
 /** Prepares the deployment first, so that a refusal or a failed build leaves an existing copy as it is. */
 async function deployCopy(
@@ -58,7 +64,7 @@ async function deployCopy(
   if (id === from) throw new Error('the copy needs a name of its own: add -p NAME')
   if (options.services?.length) throw new Error('--from replaces the whole stack: name no service')
   const existing = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/copy', { id }))
-  const asCopy = { original: from, isSealed: !flags.unsealed }
+  const asCopy = toTerms(flags)
 
   return deploy(api, project, { ...options, asCopy }, async (calls, applyOptions, { services }) => {
     const json = { ...flags, services, replace: existing !== undefined }

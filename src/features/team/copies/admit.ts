@@ -22,7 +22,7 @@ export function admitToStackCopy(tx: Tx, service: Service, before: ServiceSpec |
   mustStayOutside(tx, service)
   mustNotMountCopy(tx, service)
   if (copy === undefined) return
-  mustBeReady(copy)
+  mustBeReady(tx, copy)
   const { spec } = copy.isSealed && before === undefined ? dropSchedule(tx, service) : service
   const breaches = listBreaches(tx, copy, spec)
   if (breaches.length > 0) throw createRefusal(copy, breaches)
@@ -47,8 +47,9 @@ function mustStayOutside(view: View, service: Service): void {
 function mustNotMountCopy(tx: Tx, service: Service): void {
   for (const { source } of listTaskMounts(buildReplicaIdentity(service, 1))) {
     const [stack = '', ...rest] = source.split('_')
-    if (rest.length === 0 || stack === getStackName(service) || tx.stackCopies.get(stack) === undefined)
-      continue
+    if (rest.length === 0 || stack === getStackName(service)) continue
+    const copy = tx.stackCopies.get(stack)
+    if (copy === undefined || copy.state === 'removed') continue
     const owner = tx.visibility.includes(stack) ? `stack ${stack}` : 'another stack'
     throw wrongState(
       `volume ${source} is named after ${owner}, a copy that deletes its volumes: use another volume`,
@@ -56,9 +57,15 @@ function mustNotMountCopy(tx: Tx, service: Service): void {
   }
 }
 
-function mustBeReady({ id, original, state }: StackCopy): void {
+function mustBeReady(view: View, { id, original, state, hasExpired }: StackCopy): void {
   if (state === 'ready') return
   const refresh = quoteCommand(argv('skep deploy -p', id, { '--from': original }))
+  if (state === 'removed') {
+    const fact = hasExpired ? 'has expired' : 'has kept its variables'
+    throw wrongState(
+      `stack ${id} was a copy of ${original}, and ${fact}. To make it again, run ${refresh}. To free its name for an ordinary stack, run ${describeRelease(view, id)}`,
+    )
+  }
   const remedy = state === 'failed' ? `run ${refresh}` : 'wait for that'
   const fact = {
     clearing: 'is being refreshed',
@@ -67,6 +74,14 @@ function mustBeReady({ id, original, state }: StackCopy): void {
     removing: 'is being removed',
   }
   throw wrongState(`stack ${id} is a copy of ${original}, and ${fact[state]}: ${remedy}`)
+}
+
+/** Returns the commands that delete the record of a removed copy. */
+function describeRelease(view: View, id: string): string {
+  const down = quoteCommand(argv('skep down', id, { '--volumes': true }))
+  const names = view.variables.by('stack', id).map(({ name }) => name)
+  if (names.length === 0) return down
+  return `${quoteCommand(argv('skep env rm -p', id, ...names))} and ${down}`
 }
 
 /**

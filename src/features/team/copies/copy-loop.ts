@@ -24,7 +24,7 @@ import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import { buildDeployment } from './deployed.js'
-import { forgetStackCopy, listVolumeRecords, removeStackCopy } from './writes.js'
+import { expireStackCopy, forgetStackCopy, listVolumeRecords } from './writes.js'
 import { getExpiryMs } from './figures.js'
 
 const backoff = { firstMs: 500, maxMs: 30_000 }
@@ -109,13 +109,13 @@ export function createStackCopyLoop({ getCallee, parts }: ManagerContext): LoopF
 
     async function advance(name: string, signal: AbortSignal): Promise<void> {
       const copy = view.stackCopies.get(name)
-      if (copy === undefined) return
+      if (copy === undefined || copy.state === 'removed') return
       if (isClearing(copy)) return clear(copy, signal)
       if (copy.state === 'restoring') return write(copy, (tx) => followRestores(tx, copy))
       const leftMs = getExpiryMs(view, copy) - clock.nowMs()
       if (leftMs <= 0) {
         env.log.info({ stack: name }, "a stack's copy has expired; removing it with its volumes")
-        return write(copy, (tx) => getExpiryMs(tx, copy) <= tx.clusterMs && removeStackCopy(parts, tx, name))
+        return write(copy, (tx) => getExpiryMs(tx, copy) <= tx.clusterMs && expireStackCopy(parts, tx, copy))
       }
       if (leftMs < Infinity) queue.addAfter(name, Math.min(leftMs, maxSleepMs))
       const isUntouched =

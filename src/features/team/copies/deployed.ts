@@ -54,7 +54,7 @@ export interface CopyProgress {
 /** Returns how far a copy and its last deployment have come. */
 export function readCopyProgress(view: View, name: string): CopyProgress | undefined {
   const copy = view.stackCopies.get(name)
-  if (copy === undefined) return undefined
+  if (copy === undefined || copy.state === 'removed') return undefined
   const { state, error } = copy
   const backupAtMs = findBackupTime(copy.restores)
   const times = backupAtMs === undefined ? {} : { backupAtMs }

@@ -40,7 +40,8 @@ export async function planStackCopy(
   const { view } = planner
   const { name, original } = args
   checkStackCopy(view, args, mayRead !== undefined)
-  if (view.stackCopies.get(name) === undefined) await mustHaveNoVolumes(planner, name)
+  const former = view.stackCopies.get(name)
+  if (former === undefined || former.state === 'removed') await mustHaveNoVolumes(planner, name)
   if (untilMs === undefined) return { args: { ...args, restores: [] }, warnings: [] }
 
   const set = await findSet(planner, original, untilMs, mayRead)

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { tryOr } from '../../../env/expected-errors.js'
+import { isNamedAfter } from '../../../model/access/access.js'
 import { parseTimeLimit } from '../../../model/backups/backups.js'
 import { badRequest, notFound } from '../../../model/errors.js'
 import type { StackCopyRestore } from '../../../model/objects.js'
@@ -33,9 +34,9 @@ export function registerStackCopyRoutes(app: FastifyInstance, context: RouteCont
         'InvalidArgument',
       )`an empty copy takes no backup: leave out ${option('at')} or ${option('empty')}`
     const { restriction } = access
-    await access.check(() => restriction?.mustDeploy(original))
-    const { wholeView: view, parts } = await access.manager()
     const terms = { original, isSealed: !unsealed }
+    await access.check(() => restriction?.mustCopy(name, { ...terms, ...(empty && { isEmpty: empty }) }))
+    const { wholeView: view, parts } = await access.manager()
     if (restriction !== undefined) mustHavePlainVolumeNames(body.services ?? [])
     const nodeId = backend.swarm.status().nodeId ?? ''
     // A worker never loads the code of a manager.
@@ -52,7 +53,9 @@ export function registerStackCopyRoutes(app: FastifyInstance, context: RouteCont
         services: body.services ?? renameDeployedStack(view, { ...terms, id: name }).services,
         ...(expires !== undefined && { lifetimeMs: parseLifetime(expires) }),
         ...(!empty && { untilMs: parseBackupTime(at ?? '', env.nowMs()) }),
-        ...(restriction && { mayRead: restriction.seesLocalVolume }),
+        ...(restriction && {
+          mayRead: (volume) => isNamedAfter(original, volume) || restriction.seesLocalVolume(volume),
+        }),
       },
     )
   }
@@ -72,7 +75,8 @@ export function registerStackCopyRoutes(app: FastifyInstance, context: RouteCont
     const { id: name } = request.params
     const { answer } = await awaitOutcome(context, request, ({ view, clock }) => {
       const copy = view.stackCopies.get(name)
-      if (copy === undefined) throw notFound('stack', name, `stack ${name} is no copy`)
+      if (copy === undefined || copy.state === 'removed')
+        throw notFound('stack', name, `stack ${name} is no copy`)
       const { original, isSealed, state, error, obstacle, restores } = copy
       const moves = restores.flatMap(({ moveId }) => view.volumeMoves.get(moveId) ?? [])
       const leftMs = getExpiryMs(view, copy) - clock.nowMs()

@@ -11,9 +11,10 @@ import { joinsOwnerNetwork, listSharedNamespaces } from '../../../model/services
 import { getAuthSecret, isSite, listSitePrefixes } from '../../../model/services/sites.js'
 import type { Mount, NetworkSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { listSpecMounts, overlaps } from '../../../model/volumes/local-volumes.js'
 import type { View } from '../../../store/store.js'
-import { buildReservedHostTest } from './hosts.js'
+import { buildReservedHostTest, isHostOfThirdStack } from './hosts.js'
 
 /** A stack copy, which the store may not have yet. `id` is the name of its stack. */
 export type NamedTerms = StackCopyTerms & { readonly id: string }
@@ -157,9 +158,15 @@ function* listSiteBreaches(
   if (!isSite(Labels)) return
   const field = 'Labels[skep.http]'
   const isReserved = buildReservedHostTest(view, id, original)
-  for (const { host } of listSitePrefixes(Labels))
+  for (const { host } of listSitePrefixes(Labels)) {
     if (isReserved(host))
       yield { field, text: `serve ${host}, which belongs to ${original}: choose another host name` }
+    else if (isHostOfThirdStack(view, id, original, host)) {
+      const grant = quoteCommand(argv('skep user grant', original, `host=${host}`))
+      const remedy = `give the copy another name, or ask an administrator to run ${grant}`
+      yield { field, text: `serve ${host}, which belongs to another stack: ${remedy}` }
+    }
+  }
   if (getAuthSecret(Labels) === undefined)
     yield { field, text: 'have a site without a password: add the label skep.http.auth', isOfSeal: true }
 }

@@ -9,7 +9,13 @@ import { forgetRemovedStack } from '../../../manager/control/stack-history.js'
 import { removeObjects } from '../../../manager/control/stacks/prune.js'
 import { checkStackName } from '../../../manager/control/users.js'
 import { isNamedAfter } from '../../../model/access/access.js'
-import { requireFeature, stackCopyFeature } from '../../../model/cluster/cluster-version.js'
+import {
+  clusterVersion,
+  emptyCopyFeature,
+  removedCopyFeature,
+  requireFeature,
+  stackCopyFeature,
+} from '../../../model/cluster/cluster-version.js'
 import { badRequest, SwarmError, wrongState } from '../../../model/errors.js'
 import type { LocalVolume, StackCopy, StackCopyTerms } from '../../../model/objects.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
@@ -23,9 +29,12 @@ type Args = WriteArgs<'createStackCopy'>
 /** The name becomes a label of a host name, and the start of the name of a secret. */
 export const copyNamePattern = /^[a-z\d]([a-z\d-]{0,38}[a-z\d])?$/
 
+/** How many names of expired copies without variables a stack keeps. */
+const maxExpiredCopies = 100
+
 /** Implements `Control.createStackCopy`. */
 export function createStackCopy(env: Env, tx: Tx, args: Args): void {
-  storeStackCopy(tx, args, newId(env))
+  storeStackCopy(tx, { ...args, ...(args.restores.length === 0 && { isEmpty: true }) }, newId(env))
 }
 
 /** See `ControlPart.assumeStackCopy`. */
@@ -34,12 +43,14 @@ export function assumeStackCopy(tx: Tx, name: string, terms: StackCopyTerms): vo
   tx.update('stackCopies', name, { state: 'ready' })
 }
 
-function storeStackCopy(tx: Tx, args: Args, newPassword: string): void {
+function storeStackCopy(tx: Tx, args: Args & StackCopyTerms, newPassword: string): void {
   const { name, original, isSealed, isDrill, restores } = args
   checkStackCopy(tx, args, tx.byDeployer)
   checkStackName(tx, name)
   const former = tx.stackCopies.get(name)
-  const lifetimeMs = args.lifetimeMs ?? (former?.state === 'removing' ? undefined : former?.lifetimeMs)
+  const hasEnded = former?.state === 'removing' || former?.state === 'removed'
+  const lifetimeMs = args.lifetimeMs ?? (hasEnded ? undefined : former?.lifetimeMs)
+  const isEmpty = clusterVersion(tx) >= emptyCopyFeature.since ? args.isEmpty : undefined
   const hosts = listSiteHosts(tx, original)
   const fields = {
     original,
@@ -48,6 +59,7 @@ function storeStackCopy(tx: Tx, args: Args, newPassword: string): void {
     requestedAtMs: tx.clusterMs,
     originalHosts: tx.services.countBy('stack', original) > 0 ? hosts : (former?.originalHosts ?? []),
     ...(isDrill && { isDrill }),
+    ...(isEmpty && { isEmpty }),
     ...(lifetimeMs !== undefined && { lifetimeMs }),
   }
   if (former === undefined) {
@@ -55,7 +67,14 @@ function storeStackCopy(tx: Tx, args: Args, newPassword: string): void {
     const state = listVolumeRecords(tx, name).length === 0 ? 'restoring' : 'clearing'
     tx.create('stackCopies', { id: name, ...fields, state, sitePassword: newPassword })
   } else {
-    const cleared = { lifetimeMs, error: undefined, obstacle: undefined, restoreMs: undefined }
+    const cleared = {
+      lifetimeMs,
+      isEmpty,
+      hasExpired: undefined,
+      error: undefined,
+      obstacle: undefined,
+      restoreMs: undefined,
+    }
     tx.update('stackCopies', name, { ...fields, ...cleared, state: 'clearing' })
   }
 
@@ -101,7 +120,7 @@ export function checkStackCopy(
       ? isInUse(view, name) || (byDeployer && isRemembered(view, name))
       : former.original !== original || former.isDrill !== isDrill
   if (isTaken) throw createTakenError(name, original)
-  if (former !== undefined && !replace)
+  if (former !== undefined && former.state !== 'removed' && !replace)
     throw errorWithRemedies(
       'AlreadyExists',
     )`stack ${name} is already a copy of ${original}: to replace its data, add ${option('replace')}`
@@ -120,7 +139,7 @@ function isInUse(view: View, name: string): boolean {
     [view.services, view.networks, view.secrets, view.configs].some(
       (table) => table.countBy('stack', name) > 0,
     ) ||
-    view.stackCopies.countBy('original', name) > 0 ||
+    view.stackCopies.by('original', name).some(({ state }) => state !== 'removed') ||
     // The caller has asked the other nodes.
     listVolumeRecords(view, name).some(
       ({ nodeId, users }) => users.length > 0 && view.nodes.get(nodeId)?.status.state !== 'ready',
@@ -143,11 +162,39 @@ export function removeStackCopy(parts: ControlContext['parts'], tx: Tx, name: st
   if (tx.stackCopies.get(name) !== undefined) Array.from(removeObjects(parts, tx, name, true))
 }
 
-/** Deletes the last traces of a copy whose volumes are gone, so that previews do not pile up in the store. */
-export function forgetStackCopy(tx: Tx, { id: name }: StackCopy): void {
+export function expireStackCopy(parts: ControlContext['parts'], tx: Tx, { id, isDrill }: StackCopy): void {
+  removeStackCopy(parts, tx, id)
+  if (!isDrill && clusterVersion(tx) >= removedCopyFeature.since)
+    tx.update('stackCopies', id, { hasExpired: true })
+}
+
+/**
+ * Deletes the traces of a copy whose volumes are gone, so that previews do not pile up in the store. Its own variables
+ * stay, or the next copy would run on the original's keys.
+ */
+export function forgetStackCopy(tx: Tx, { id: name, original, isDrill, hasExpired }: StackCopy): void {
   for (const { id } of listRemovedServices(tx, name)) tx.remove('removedServices', id)
-  for (const { id } of tx.variables.by('stack', name)) tx.remove('variables', id)
   if (tx.removedStacks.get(name) !== undefined) tx.remove('removedStacks', name)
   if (tx.stacks.get(name)?.grants.length === 0) tx.remove('stacks', name)
-  tx.remove('stackCopies', name)
+
+  // The record keeps a deployment without `--from` from making an ordinary stack, and lets deployers use the name again.
+  const keepsName = !isDrill && (hasExpired || tx.variables.countBy('stack', name) > 0)
+  if (!keepsName || clusterVersion(tx) < removedCopyFeature.since) return tx.remove('stackCopies', name)
+  const cleared = {
+    restores: [],
+    lifetimeMs: undefined,
+    restoreMs: undefined,
+    error: undefined,
+    obstacle: undefined,
+  }
+  tx.update('stackCopies', name, { ...cleared, state: 'removed', isEmpty: true })
+  forgetOldestExpired(tx, original)
+}
+
+function forgetOldestExpired(tx: Tx, original: string): void {
+  const expired = tx.stackCopies
+    .by('original', original)
+    .filter(({ id, state }) => state === 'removed' && tx.variables.countBy('stack', id) === 0)
+    .toSorted((a, b) => b.updatedAtMs - a.updatedAtMs)
+  for (const { id } of expired.slice(maxExpiredCopies)) tx.remove('stackCopies', id)
 }

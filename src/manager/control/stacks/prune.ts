@@ -243,6 +243,7 @@ export function* removeObjects(
   }
 
   if (tx.stackCopies.get(stack) === undefined) return
-  if (endsCopy) tx.update('stackCopies', stack, { state: 'removing', obstacle: undefined })
+  if (endsCopy)
+    tx.update('stackCopies', stack, { state: 'removing', obstacle: undefined, hasExpired: undefined })
   yield { kind: 'copy', name: stack, action: endsCopy ? 'remove' : 'leave' }
 }

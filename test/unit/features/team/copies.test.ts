@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildDeployment } from '../../../../src/features/team/copies/deployed.js'
 import { matchVolumes } from '../../../../src/features/team/copies/match-volumes.js'
+import { expireStackCopy, forgetStackCopy } from '../../../../src/features/team/copies/writes.js'
+import { listVariables } from '../../../../src/manager/policy/variables.js'
 import { planStackCopy } from '../../../../src/features/team/copies/plan.js'
 import { adaptToStackCopy } from '../../../../src/features/team/copies/seal.js'
 import { teamOnManager } from '../../../../src/features/team/manager/index.js'
@@ -13,6 +15,7 @@ import type { ContainerSpec, ServiceSpec } from '../../../../src/model/spec/inde
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import type { Callee } from '../../../../src/wire/rpc/index.js'
+import { aTask } from '../../../lib/fakes/builders.js'
 import { Fixture } from '../../manager/control/fixture.js'
 
 const parts = [teamOnManager]
@@ -65,7 +68,7 @@ class Swarm extends Fixture {
 
   static async open(...grants: string[]): Promise<Swarm> {
     const swarm = new Swarm({ parts })
-    await swarm.addCluster({ clusterVersion: 3 })
+    await swarm.addCluster({ clusterVersion: 4 })
     await swarm.addIngress()
     await swarm.write((tx) => {
       tx.create('users', {
@@ -309,6 +312,103 @@ test("the original's deployer makes, deploys and removes copies, and nothing els
   })
   assert.deepEqual(swarm.access.getRestriction(caller)?.user.stacks, ['shop', 'pr-1'])
 })
+
+const restores = [
+  {
+    moveId: 'move',
+    nodeId: 'node',
+    snapshot: { repository: 'stacks/shop', id: '1', atMs: 1, bytes: 1 },
+    sources: [],
+  },
+]
+const getCopy = (swarm: Swarm, name: string) => swarm.store.view.stackCopies.get(name) ?? assert.fail(name)
+
+test('a copy keeps its own variables when it ends, and only one with data inherits others', async () => {
+  const swarm = await Swarm.open()
+  const list = () => listVariables(swarm.store.view, 'staging').map(({ name, value }) => `${name}=${value}`)
+  await swarm.ci.changeVariables({ stack: 'shop', set: { DB: 'live', KEY: 'live' }, remove: [] })
+  await swarm.copy('staging', sealed, swarm.ci)
+  assert.deepEqual(list(), [])
+  await swarm.ci.changeVariables({ stack: 'staging', set: { KEY: 'test' }, remove: [] })
+
+  await swarm.ci.removeStack({ name: 'staging', dryRun: false, withVolumes: true, endsCopy: true })
+  await swarm.write((tx) => forgetStackCopy(tx, getCopy(swarm, 'staging')))
+  await swarm.ci.createStackCopy({ name: 'staging', ...sealed, restores, replace: false })
+  assert.deepEqual(list(), ['DB=live', 'KEY=test'])
+})
+
+test('the swarm remembers a limited number of expired copies, which take no quota', async () => {
+  const swarm = await Swarm.open('tasks=4')
+  for (let n = 0; n < 102; n++) {
+    await swarm.copy(`pr-${n}`, sealed, swarm.ci)
+    await swarm.write((tx) => expireStackCopy(parts, tx, getCopy(swarm, `pr-${n}`)))
+    await swarm.write((tx) => forgetStackCopy(tx, getCopy(swarm, `pr-${n}`)))
+  }
+  assert.equal(swarm.store.view.stackCopies.size, 100)
+})
+
+test("no copy's name gives it a host name of a third stack", async () => {
+  const swarm = await Swarm.open('host=shop.test')
+  await swarm.control.changeGrants({
+    stack: 'billing',
+    add: ['host=pay.shop.test', 'host=*.eu.shop.test'],
+    remove: [],
+  })
+  await swarm.deploy('blog', aStack('blog', { web: site('news.shop.test/blog:80') }))
+  const plan = (name: string, routes = 'shop.test:80') =>
+    swarm.deploy(name, aStack(name, { web: site(routes) }), swarm.ci, sealed)
+  for (const name of ['pay', 'news'])
+    await assert.rejects(plan(name), /belongs to another stack: give the copy another name/)
+  await assert.rejects(plan('pay', 'pay.shop.test:80'), /skep user grant shop host=pay.shop.test/)
+  await plan('staging')
+  await swarm.control.changeGrants({ stack: 'shop', add: ['host=pay.shop.test'], remove: [] })
+  await plan('pay')
+})
+
+for (const withData of [false, true])
+  test(`a user for previews ${withData ? 'with' : 'without'} data has nothing but its previews`, async () => {
+    const swarm = await Swarm.open('host=shop.test', 'secret=live')
+    await swarm.control.createSecret({ spec: { Name: 'live', Data: 'YQ==' } })
+    await swarm.control.changeVariables({ stack: 'shop', set: { KEY: 'live' }, remove: [] })
+    await swarm.control.createStackCopy({ name: 'shop-pr-9', ...sealed, restores, replace: false })
+    await swarm.copy('staging')
+    await swarm.write((tx) =>
+      tx.update('users', 'ci', { stacks: [], previews: { original: 'shop', withData } }),
+    )
+    const empty = { ...sealed, isEmpty: true } as const
+    const stack = aStack('shop-pr-1', { web: site('shop.test:80') })
+    await swarm.deploy('shop-pr-1', stack, swarm.ci, empty)
+    await swarm.copy('shop-pr-1', empty, swarm.ci)
+    await swarm.deploy('shop-pr-1', stack, swarm.ci)
+
+    const { user, view, mustAllowExec } = swarm.access.getRestriction(caller) ?? assert.fail()
+    assert.deepEqual(user.stacks.toSorted(), withData ? ['shop-pr-1', 'shop-pr-9'] : ['shop-pr-1'])
+    assert.deepEqual(
+      view.services.list().map(({ spec }) => spec.Name),
+      ['shop-pr-1_web'],
+    )
+    assert.equal(view.variables.size, withData ? 1 : 0)
+    assert.equal(view.secrets.countBy('name', 'live'), withData ? 1 : 0)
+    const { Name: name, Labels: labels = {}, TaskTemplate: spec = {} } = swarm.named('shop_web').spec
+    assert.throws(
+      () => mustAllowExec(aTask({ id: 'task', spec, serviceAnnotations: { name, labels } })),
+      /only its previews/,
+    )
+    for (const attempt of [
+      () => swarm.deploy('shop', aStack('shop', { web: {} }), swarm.ci),
+      () => swarm.ci.changeVariables({ stack: 'shop', set: { KEY: 'mine' }, remove: [] }),
+      () => swarm.ci.removeStack({ name: 'shop', dryRun: false, withVolumes: false }),
+      () => swarm.ci.removeStack({ name: 'staging', dryRun: false, withVolumes: false }),
+    ])
+      await assert.rejects(attempt, /only its previews/)
+    await assert.rejects(swarm.copy('staging', empty, swarm.ci), /start the copy's name with shop-pr-/)
+    await assert.rejects(
+      swarm.copy('shop-pr-2', { ...empty, isSealed: false }, swarm.ci),
+      /leave out --unsealed/,
+    )
+    const copyData = swarm.ci.createStackCopy({ name: 'shop-pr-2', ...sealed, restores, replace: false })
+    await (withData ? copyData : assert.rejects(copyData, /add --empty/))
+  })
 
 test('a stack and its copies share one quota of tasks', async () => {
   const swarm = await Swarm.open('tasks=6')
