@@ -2,6 +2,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { isOutOfService } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
+import type { ProblemKind } from '../../model/problems/problem-kinds.js'
 import { isProxy, isSite, parseRoutes } from '../../model/services/sites.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { isServing } from '../../model/tasks/task-predicates.js'
@@ -11,6 +12,7 @@ import { findDatabaseMount } from '../../model/volumes/database-mounts.js'
 import type { View } from '../../store/schema.js'
 import { listRelatedServices } from '../orchestrator/dependencies/related.js'
 import { mustComplete } from '../policy/completion.js'
+import { findOpenDeployment } from '../policy/deployments.js'
 import { isProgress } from './deployments.js'
 import { problemId, type Problem, type ProblemFacts, type Remedy, type Warning } from './problem.js'
 
@@ -41,12 +43,24 @@ export function findDownSites(
   })
 }
 
+/** The kinds of problems that a service has while none of its replicas serves. */
+const outageCauses: readonly ProblemKind[] = ['service', 'deployment', 'unprotected']
+
 function listOutages(facts: ProblemFacts, cause: Problem): readonly Outage[] {
   const { view } = facts
-  if ((cause.kind !== 'service' && cause.kind !== 'deployment') || isProgress(facts, cause)) return []
+  if (!outageCauses.includes(cause.kind)) return []
   const [missing] = view.services.by('name', cause.services[0]?.toLowerCase())
   if (missing === undefined || !isUnavailable(view, missing)) return []
+  // A service that has yet to start for the first time takes nothing down. An update is no such excuse.
+  const isStarting = cause.kind === 'unprotected' || isProgress(facts, cause)
+  if (isStarting && isBeingCreated(view, missing)) return []
   return listSitesNeeding(view, missing).map((need) => ({ ...need, missing, cause }))
+}
+
+/** Whether the deployment that has created the service is still running. */
+function isBeingCreated(view: View, service: Service): boolean {
+  const deployment = findOpenDeployment(view, getStackName(service))
+  return deployment?.attempt.state === 'running' && service.createdAtMs >= deployment.setAtMs
 }
 
 /** Says which services and sites go down if these tasks stop, and their successors have to wait. */

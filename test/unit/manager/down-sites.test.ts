@@ -84,6 +84,35 @@ test('a site is down without its own service or its database, and may be down wi
   assert.deepEqual(await downSites(['db'], { webReplicas: 0 }), [])
 })
 
+test('a deployment excuses a site that is down only if it has just created the missing service', async () => {
+  async function listOutages(deployedAfterMs: number) {
+    const { open } = await statusAfter((tx) => {
+      shop(['db'])(tx)
+      const { createdAtMs } = tx.update('services', 'db', {
+        updateStatus: { state: 'updating', message: '' },
+      })
+      tx.update('tasks', 'db', {
+        status: { state: TaskState.Starting, timestampMs: 0, message: '' },
+        nodeId: 'id-a',
+      })
+      const attempt = {
+        state: 'running',
+        startedAtMs: tx.clusterMs,
+        id: 'a',
+        startedAtUnixMs: 0,
+        services: [],
+        pruned: [],
+      } as const
+      const content = { networks: [], services: [], dependencies: [], attempt }
+      const setAtMs = createdAtMs + deployedAfterMs
+      tx.create('deployments', { id: 'shop.1', stack: 'shop', number: 1, setAtMs, ...content })
+    })
+    return open.filter(({ kind }) => kind === 'site-down').map(({ text }) => text)
+  }
+  assert.deepEqual(await listOutages(3600_000), ['shop.test is down'])
+  assert.deepEqual(await listOutages(0), [])
+})
+
 test('a site stays down while the swarm has no leader', async () => {
   const { open } = await statusAfter(shop(['db']), { hasLeader: false })
   assert.ok(open.some(({ text }) => text === 'shop.test is down'))
