@@ -22,10 +22,10 @@ const shared = [
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|service-size|stop-task)\./,
   /^src\/manager\/policy\/(bucket-witness|current-task|deployments|equal|same-spec|publish-options)\./,
-  /^src\/manager\/policy\/(variables|keep-variables|spec-texts|standby|object-names)\./,
+  /^src\/manager\/policy\/(variables|keep-variables|spec-texts|object-names)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
-  /^src\/manager\/data\/(anonymous|anonymous-databases|copies|kept-volumes|leases|mounts|moves|needed-volumes)\./,
+  /^src\/manager\/data\/(anonymous|anonymous-databases|copies|kept-volumes|leases|mirrors|mounts|moves|needed-volumes)\./,
   /^src\/features\/backups\/manager\/(plans|live-databases)\./,
 ]
 

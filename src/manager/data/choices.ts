@@ -151,7 +151,7 @@ export function switchTo(
 }
 
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
-function needSeparateCopies(view: View, a: string, b: string): boolean {
+export function needSeparateCopies(view: View, a: string, b: string): boolean {
   if (a === b || parseServiceName(a) !== parseServiceName(b) || parseSlot(a) === undefined) return false
   return !wantsOneCopy(findReplicaService(view, a)?.spec ?? {})
 }

@@ -66,6 +66,7 @@ import {
   type DataLocation,
 } from './locations.js'
 import { listLeftLeases } from './leases.js'
+import { findActiveReplica } from './mirrors.js'
 import { mayRespond } from './search.js'
 import { findLastSidecarNode } from './sidecar-nodes.js'
 import { findStackNodes } from './stack-nodes.js'
@@ -402,7 +403,10 @@ function explainSplitData(a: LocalVolume, b: LocalVolume, context: ChoiceContext
   if (gone !== undefined) return explainUnusable(gone, context)
   // Advise moving the volume rather than the host path, which the host's processes may use. If both have the same type,
   // keep the one whose record changed last, because the user has just chosen it.
-  const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
+  const prefersB = a.type === b.type ? b.version > a.version : b.type === 'bind'
+  // An active-passive service decides itself where its files are.
+  const origin = [a, b].find((copy) => findActiveReplica(view, copy) !== undefined)
+  const keepsB = origin === undefined ? prefersB : origin === b
   const stays = keepsB ? b : a
   const moves = keepsB ? a : b
   const other = findCopy(view, moves, stays.nodeId)

@@ -43,6 +43,7 @@ import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
+import { findOrigin } from './mirrors.js'
 
 /** Returns the state of a copy that replicas use, and whose location is confirmed. */
 export const toConfirmedState = (unsearched: UnsearchedNodes | undefined): CopyState | undefined =>
@@ -307,13 +308,20 @@ export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
   return getCluster(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
 }
 
-/** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup. */
+/** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup, or needs none. */
 export function describeRestoreRemedy(view: View, copy: Copy): string | undefined {
+  if (isRebuildable(view, copy)) return undefined
   if (listBackups(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
     return 'restore its last backup'
   const record = findCopy(view, copy, copy.nodeId)
   if (record === undefined || !awaitsCatalogue(view, record)) return undefined
   return 'restore its last backup, if the target has one'
+}
+
+/** Whether giving a copy up loses nothing, because it is a mirror whose origin is available. */
+export function isRebuildable(view: View, copy: Copy): boolean {
+  const origin = findOrigin(view, copy)
+  return origin !== undefined && !isMissing(view, origin)
 }
 
 /** Whether a copy's node is down or removed, or has not shown the files since the swarm was restored. */

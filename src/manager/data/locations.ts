@@ -37,6 +37,7 @@ import {
   wasRemoved,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
+import { isMirror, preferOrigins } from './mirrors.js'
 import { listTaskDataMounts, findDeclaringSpec, inheritsData, isNonLocal } from './mounts.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
@@ -109,7 +110,15 @@ function listSharedCopies(
     const readsOthersData = mount.isReadOnly && ownCopy === undefined && hasReplicas(copy)
     if (hasOneCopy || readsOthersData || mayUseCopy(view, copy, task)) chosen.push(copy)
   }
-  return chosen.length > 0 ? chosen : foundBySearch
+  if (chosen.length === 0) return foundBySearch
+  // The data of a replica that was scaled away comes before that of another service with the same slot.
+  const inherited = chosen.filter((copy) => isInherited(view, task, copy))
+  const takesOver = ownCopy === undefined && inherited.length > 0
+  return takesOver ? inherited : preferOrigins(view, task.serviceAnnotations.name, chosen)
+}
+
+function isInherited(view: View, task: Task, { users }: LocalVolume): boolean {
+  return users.some((replica) => inheritsData(view, task, replica))
 }
 
 /** Returns how many copies of a volume the service can use: one per replica, or one with `skep.volume-copies=one`. */
@@ -156,9 +165,9 @@ function summarizeCommand(spec: ServiceSpec, includesEnv: boolean) {
  */
 export function listOrphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
   const isRemoved = (replica: string) => findReplicaService(view, replica) === undefined
-  return sortSameSlotFirst(task, listCopies(view, volume)).filter(
-    (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
-  )
+  return sortSameSlotFirst(task, listCopies(view, volume))
+    .filter((copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false)
+    .filter((copy) => !isMirror(view, copy))
 }
 
 function sortSameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
@@ -188,7 +197,9 @@ export function listCopiesToRead(
   { serviceAnnotations }: ReplicaIdentity,
   mount: LocalMount,
 ): readonly LocalVolume[] {
-  const overlapping = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
+  const overlapping = view.localVolumes
+    .unsorted()
+    .filter((copy) => isChosen(copy) && overlaps(copy, mount) && !isMirror(view, copy))
   const isOfStack = (replica: string) =>
     findReplicaService(view, replica)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
   const related = overlapping.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
@@ -263,11 +274,12 @@ export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
  *
  * Unrelated services often bind-mount the same path. So a host path counts only for a task without named volumes. A job
  * then runs where a service uses the path, and replica 1 of a service runs where the path has files that no other
- * service uses.
+ * service uses, or the files of a replica that was scaled away.
  */
 function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
   const { type, source, index } = mount
   if (type === 'bind') {
+    if (listCopies(view, mount).some((copy) => isInherited(view, task, copy))) return true
     if (listTaskDataMounts(view, task).some((mount) => mount.type === 'volume')) return false
     const isTaken = listCopies(view, mount).some(hasReplicas)
     if (task.jobIteration !== undefined) return isTaken

@@ -18,7 +18,7 @@ export function findActiveReplica(view: View, copy: LocalVolume): string | undef
 }
 
 /** Returns the copy that this one mirrors. Undefined if it is no mirror. */
-function findOrigin(view: View, copy: Copy): LocalVolume | undefined {
+export function findOrigin(view: View, copy: Copy): LocalVolume | undefined {
   const copies = view.localVolumes.by('volume', volumeKey(copy))
   const serviceNames = copies.find(({ nodeId }) => nodeId === copy.nodeId)?.users.map(parseServiceName) ?? []
   return copies.find((other) => {
@@ -28,3 +28,13 @@ function findOrigin(view: View, copy: Copy): LocalVolume | undefined {
 }
 
 export const isMirror = (view: View, copy: Copy): boolean => findOrigin(view, copy) !== undefined
+
+/** Replaces each mirror with its origin, unless it is the service's own. */
+export function preferOrigins(
+  view: View,
+  serviceName: string,
+  copies: readonly LocalVolume[],
+): readonly LocalVolume[] {
+  const isOwn = ({ users }: LocalVolume) => users.some((replica) => parseServiceName(replica) === serviceName)
+  return [...new Set(copies.map((copy) => (isOwn(copy) ? copy : (findOrigin(view, copy) ?? copy))))]
+}

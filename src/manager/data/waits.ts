@@ -11,7 +11,7 @@ import { argv, quoteCommand, type Argv } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { describeRestoreRemedy, findCopy, findReplicaService } from './copies.js'
+import { describeRestoreRemedy, findCopy, findReplicaService, isRebuildable } from './copies.js'
 import { formatLocation } from './locations.js'
 import { isMirror } from './mirrors.js'
 
@@ -20,7 +20,7 @@ export interface DataRemedy {
   readonly goal: string
   readonly command?: Argv
   readonly kind?: RemedyKind
-  /** Set if the command contains the placeholder `NODE`, which the user must replace. */
+  /** Set if the command contains a placeholder for a node, which the user must replace. */
   readonly needsNode?: boolean
 }
 
@@ -86,7 +86,8 @@ export function describeWait(
       if (server === 'replica' && isActivePassive(duplicate?.spec.Labels))
         return [
           `each replica of ${serviceName} needs a node of its own`,
-          { goal: 'add a node, or bring one back' },
+          { goal: 'bring a node back' },
+          { goal: 'add one', command: argv('skep host add', 'USER@HOST'), needsNode: true },
         ]
       if (server === 'replica') {
         const scale = { goal: 'keep one replica', command: argv('docker service scale', `${serviceName}=1`) }
@@ -155,6 +156,7 @@ export function describeWait(
             command: useCommand(view, wait.copy, wait.sameHostnameNodeId),
           },
           ...suggestRestore(view, wait.copy),
+          ...suggestRebuild(view, wait.copy),
         ]
       if (wait.kind === 'down')
         return [
@@ -263,12 +265,23 @@ export function suggestRestore(view: View, copy: Copy): readonly DataRemedy[] {
     : [{ goal, kind: 'restore', command: argv('skep volume restore', copy.source) }]
 }
 
+/** Returns the remedy for a lost mirror. Empty for any other copy. */
+function suggestRebuild(view: View, copy: Copy): readonly DataRemedy[] {
+  if (!isRebuildable(view, copy)) return []
+  return [{ goal: 'copy the primary to another node', command: forgetCommand(view, copy) }]
+}
+
 function suggestRestoreOrForget(view: View, copy: Copy): readonly DataRemedy[] {
-  const { source } = copy
+  if (isRebuildable(view, copy)) return suggestRebuild(view, copy)
+  return [
+    ...suggestRestore(view, copy),
+    { goal: 'start without the data', command: forgetCommand(view, copy) },
+  ]
+}
+
+function forgetCommand(view: View, copy: Copy): Argv {
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
-  const command = argv('skep volume forget', source, { '--node': node })
-  if (isMirror(view, copy)) return [{ goal: 'copy the primary to another node', command }]
-  return [...suggestRestore(view, copy), { goal: 'start without the data', command }]
+  return argv('skep volume forget', copy.source, { '--node': node })
 }
 
 /** A mirror cannot share the node of its origin. */

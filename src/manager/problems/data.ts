@@ -40,7 +40,14 @@ import { listDroppedMounts } from '../data/services.js'
 import { isActivePassive } from '../../model/services/active-passive.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
-import { listCopies, findCopy, getCopyHostname, findReadyNode, findReplicaService } from '../data/copies.js'
+import {
+  listCopies,
+  findCopy,
+  getCopyHostname,
+  findReadyNode,
+  findReplicaService,
+  isRebuildable,
+} from '../data/copies.js'
 import {
   describeWait,
   mountByNameCommand,
@@ -333,6 +340,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
     ]
   if (expected !== undefined && expected.marker === undefined)
     return [suggestAccept(view, copy), { text: `To start empty, move these files away on ${node}.` }]
+  if (isRebuildable(view, copy)) return [suggestForget(view, copy)]
   return [
     {
       text: `Put the right data back on ${node}. The task starts as soon as it finds a file, so stop the service while you copy.`,
@@ -422,7 +430,9 @@ function suggestAccept(view: View, copy: Copy): Remedy {
 
 function suggestForget(view: View, copy: Copy): Remedy {
   return {
-    text: 'If you do not need that data, let Skep forget it. This deletes no files.',
+    text: isRebuildable(view, copy)
+      ? 'Let Skep forget these files, and copy the primary again.'
+      : 'If you do not need that data, let Skep forget it. This deletes no files.',
     command: argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) }),
   }
 }

@@ -20,12 +20,11 @@ import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { listLiveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, hasSettledState, findSuspects, type LostLink } from '../policy/broken-networks.js'
-import { hasRejoined, describeRestoreRemedy, findReplicaService } from '../data/copies.js'
+import { hasRejoined, describeRestoreRemedy, findReplicaService, isRebuildable } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
 import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { isMirror } from '../data/mirrors.js'
 import { encryptCommand } from './encryption.js'
 import { runDoctorRemedy } from './node-conditions.js'
 import {
@@ -316,7 +315,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   const waiting = copies.filter(({ source }) => findActiveMove(view, source) === undefined)
   const isNeeded = ({ users }: LocalVolume) => users.some((replica) => findReplicaService(view, replica))
   const isRestorable = (copy: LocalVolume) =>
-    isNeeded(copy) && !isMirror(view, copy) && describeRestoreRemedy(view, copy) !== undefined
+    isNeeded(copy) && describeRestoreRemedy(view, copy) !== undefined
   if (waiting.some(isRestorable))
     return [
       {
@@ -328,7 +327,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   // Data that a service waits for comes first. The data of a removed stack only blocks the node's removal.
   const copy = waiting.find(isNeeded) ?? waiting[0]
   if (copy === undefined) return []
-  const kind = isMirror(view, copy) ? 'which only mirrors the primary' : 'which has no backup'
+  const kind = isRebuildable(view, copy) ? 'which only mirrors the primary' : 'which has no backup'
   const what = isNeeded(copy) ? kind : 'whose service was removed'
   return [
     {

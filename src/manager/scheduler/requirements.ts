@@ -24,10 +24,19 @@ import { isGlobal } from '../../model/services/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/cluster/simulated-nodes.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { isRunning } from '../../model/tasks/task-predicates.js'
+import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
 import { getTunnelPort } from '../../model/networks/tunnel-port.js'
+import { hasPlatform } from '../../model/placement/platform.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
+import { hasStarted } from '../data/mounts.js'
+import {
+  findDataNode,
+  getArchitecture,
+  listAllowedNodes,
+  listCommonArchitectures,
+} from '../policy/architectures.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { isDataPathNode } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
@@ -146,7 +155,7 @@ export function getRequirements(
       constraints,
       (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id,
     ),
-    platforms: Placement?.Platforms ?? [],
+    platforms: listPlatforms(task, facts),
     features: listRequiredFeatures(task, facts),
     overlay: getOverlayRequirement(task, facts),
     tunnelPort: getTunnelPort(getCluster(facts.view)),
@@ -164,6 +173,25 @@ export function getRequirements(
     mounts: listClusterMounts(task),
     volumes: facts.volumes,
   }
+}
+
+/** Keeps the replicas of an active-passive service on one architecture: that of its data, or one that two nodes have. */
+function listPlatforms(
+  { spec, serviceId, serviceAnnotations }: Task,
+  { view }: ClusterFacts,
+): readonly Platform[] {
+  const { Platforms = [] } = spec.Placement ?? {}
+  if (!isActivePassive(serviceAnnotations.labels)) return Platforms
+  // The first task has started a moment before its data is recorded.
+  const first = view.tasks.by('service', serviceId).find((task) => isLive(task) && hasStarted(task))
+  const dataNode = findDataNode(view, serviceAnnotations.name) ?? view.nodes.get(first?.nodeId)
+  // The spec's own platforms then keep the active replica from starting, and say why.
+  if (dataNode !== undefined && Platforms.length > 0 && !hasPlatform(dataNode, Platforms)) return Platforms
+  const architectures = dataNode
+    ? [getArchitecture(dataNode)]
+    : listCommonArchitectures(listAllowedNodes(view, spec.Placement))
+  if (architectures.length === 0 || architectures.includes('')) return Platforms
+  return architectures.map((Architecture) => ({ Architecture }))
 }
 
 const underDiskPressure = memoize((nodes: readonly Node[]) =>

@@ -40,6 +40,7 @@ import type { MembershipChange } from '../../../src/raft/core/membership.js'
 import type { RaftMembership } from '../../../src/raft/core/types.js'
 import type { FileSchema as WitnessVoteSchema } from '../../../src/raft/log/witness-log.js'
 import type { standbyCalls } from '../../../src/features/standby/calls.js'
+import type { promotionCalls } from '../../../src/features/standby/promotion-call.js'
 
 type Calls<T> = {
   [K in keyof T]: T[K] extends (...args: infer A) => Promise<infer R> ? { args: A; result: R } : never
@@ -92,6 +93,7 @@ export interface Roots {
     successors: NodeCalls<{ preflight: typeof preflightCall; overlap: typeof overlapCall }>
     backups: NodeCalls<typeof backupCalls & { renewLeases: typeof renewLeasesCall }>
     standby: NodeCalls<typeof standbyCalls>
+    promotion: NodeCalls<typeof promotionCalls>
     drills: NodeCalls<{ check: typeof runCheckCall }>
     images: NodeCalls<
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }

@@ -1,19 +1,33 @@
 // Refuses the specs with `skep.standby` that could not work, or would lose writes.
 import { posix } from 'node:path'
+import {
+  findDataNode,
+  getArchitecture,
+  listAllowedNodes,
+  listCommonArchitectures,
+} from '../../../manager/policy/architectures.js'
 import { wrongState } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
 import { badLabel } from '../../../model/labels/index.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
-import type { Service, StandbyPair } from '../../../model/objects.js'
+import { getHostname, type Service, type StandbyPair } from '../../../model/objects.js'
 import { hasStandby, standbyLabel } from '../../../model/services/standby.js'
 import type { ContainerSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { isLive } from '../../../model/tasks/task-predicates.js'
+import { findConfiguredDirectory } from '../../../model/volumes/database-directories.js'
 import { findDatabaseMount } from '../../../model/volumes/database-mounts.js'
-import { buildReplicaIdentity } from '../../../model/volumes/local-volumes.js'
+import {
+  buildReplicaIdentity,
+  isBelow,
+  isWithin,
+  listSpecMounts,
+  volumeKey,
+} from '../../../model/volumes/local-volumes.js'
+import { listDataMounts, scratchLabel } from '../../../model/volumes/mount-kinds.js'
 import type { Tx, View } from '../../../store/store.js'
-import { findPairHostname, listPairCopies } from './lookup.js'
+import { listPairCopies } from './lookup.js'
 import { isOwnOverlay } from './members.js'
-import { retireStandby, writeRoles } from './pairs.js'
+import { findServingSlot, retireStandby, writeRoles } from './pairs.js'
 
 /** The first version of PostgreSQL with `wal_keep_size`, and in which a standby changes its primary without a restart. */
 const oldestMajor = 13
@@ -25,6 +39,7 @@ export function admitStandby(tx: Tx, service: Service, before: ServiceSpec | und
   if (hasStandby(spec.Labels)) {
     const need = findUnmetNeed(tx, service)
     if (need !== undefined) throw badLabel(standbyLabel, `label ${standbyLabel} needs ${need}`)
+    checkVolumes(service, hasStandby(before?.Labels) ? before : undefined)
     if (!hasStandby(before?.Labels)) checkCanAdd(tx, service, before)
     else checkMajorStays(spec, before)
     // The replica that runs must stay in DNS.
@@ -42,13 +57,11 @@ export function warnOfScaling(view: View, { Name = '', Labels, Mode }: ServiceSp
   return [`${Name} keeps its standby as a second replica. To end that, remove the label ${standbyLabel}`]
 }
 
-/** If exactly one replica has data, it is the primary. Otherwise their files decide. */
+/** The replica that has served so far is the primary. Otherwise their files decide. */
 export function createPair(tx: Tx, { spec: { Name: id } }: Service): StandbyPair {
-  const [primarySlot = 1, ...others] = ([1, 2] as const).filter(
-    (slot) => listPairCopies(tx, id, slot).length > 0,
-  )
-  const isKnown = listPairCopies(tx, id, primarySlot).length > 0 && others.length === 0
-  return tx.create('standbyPairs', { id, epoch: 1, generation: isKnown ? 1 : 0, primarySlot, sync: 'off' })
+  const slot = findServingSlot(tx, id)
+  const generation = slot === undefined ? 0 : 1
+  return tx.create('standbyPairs', { id, epoch: 1, generation, primarySlot: slot ?? 1, sync: 'off' })
 }
 
 function findUnmetNeed(view: View, service: Service): string | undefined {
@@ -95,13 +108,13 @@ function checkMajorStays(spec: ServiceSpec, before: ServiceSpec | undefined): vo
 }
 
 function checkCanAdd(view: View, { id, spec }: Service, before: ServiceSpec | undefined): void {
-  if (view.standbyPairs.get(spec.Name) !== undefined && before === undefined) return
-  if (view.standbyPairs.get(spec.Name) !== undefined)
-    throw wrongState(`the former standby of ${spec.Name} is still being removed: wait for that update to end`)
+  // The pair returns, after a removal of the service or of the label.
+  if (view.standbyPairs.get(spec.Name) !== undefined) return
   if (view.nodes.unsorted().filter(({ witness }) => !witness).length < 2)
     throw wrongState(
       `label ${standbyLabel} needs a second node for the standby: add one with 'skep host add USER@HOST'`,
     )
+  checkArchitecture(view, spec)
   const hasOtherSlots =
     (before?.Mode?.Replicated?.Replicas ?? 1) > 1 ||
     view.tasks.by('service', id).some((task) => task.slot > 2 && isLive(task))
@@ -111,13 +124,60 @@ function checkCanAdd(view: View, { id, spec }: Service, before: ServiceSpec | un
     )
 }
 
-function checkCanRemove(view: View, { spec }: Service, { id, isPromoting, primarySlot }: StandbyPair): void {
+/** A standby replays its primary's log byte for byte, which PostgreSQL supports only within one architecture. */
+function checkArchitecture(view: View, { Name, TaskTemplate }: Service['spec']): void {
+  const nodes = listAllowedNodes(view, TaskTemplate?.Placement)
+  // The scheduler explains a lack of nodes that has another cause.
+  if (nodes.length < 2) return
+  const common = listCommonArchitectures(nodes)
+  const dataNode = findDataNode(view, Name)
+  if (dataNode === undefined ? common.length > 0 : common.includes(getArchitecture(dataNode))) return
+  const need =
+    dataNode === undefined
+      ? 'two nodes with the same architecture'
+      : `a second node with the architecture ${getArchitecture(dataNode)} of ${getHostname(dataNode)}`
+  throw wrongState(`label ${standbyLabel} needs ${need}: add one with 'skep host add USER@HOST'`)
+}
+
+/**
+ * Refuses the files that the standby would lack. Scratch, tmpfs, shares and anonymous volumes are no such files.
+ * @param protectedBefore an earlier spec with the label. Its mounts may stay, so that it can still be updated.
+ */
+function checkVolumes(service: Service, protectedBefore: ServiceSpec | undefined): void {
+  const { spec } = service
+  const database = findDatabaseMount(buildReplicaIdentity(service, 1))
+  const known = listDataMounts(protectedBefore ?? {}).filter(({ isReadOnly }) => !isReadOnly)
+  const added = listDataMounts(spec).filter(
+    ({ target, isReadOnly }) => !isReadOnly && !known.some((mount) => mount.target === target),
+  )
+  const second = added.find(({ target }) => target !== database?.target)
+  if (second !== undefined)
+    throw badLabel(
+      standbyLabel,
+      `label ${standbyLabel} copies only the database, so a switch would leave the files in ${second.target} behind: mount ${volumeKey(second)} read-only, move it to another service, or add the label ${scratchLabel(spec, [second]) ?? 'skep.scratch'}`,
+    )
+  if (added.some(({ target }) => isHiddenByImageVolume(spec.TaskTemplate?.ContainerSpec, target)))
+    throw badLabel(
+      standbyLabel,
+      `label ${standbyLabel} needs the database in a named volume, but this image keeps it in an anonymous one: mount a volume at ${imageVolume}`,
+    )
+}
+
+/** Before version 18, the official image declares this `VOLUME`, which hides that part of a mount at its parent. */
+const imageVolume = '/var/lib/postgresql/data'
+
+function isHiddenByImageVolume(container: ContainerSpec | undefined, target: string): boolean {
+  const directory = (container && findConfiguredDirectory(container)) ?? imageVolume
+  return (findMajor(container) ?? 18) < 18 && isWithin(directory, imageVolume) && isBelow(imageVolume, target)
+}
+
+/** Only a further replica stands in the way, because it would serve the standby's files, or empty ones. */
+function checkCanRemove(view: View, { spec }: Service, { id, primarySlot }: StandbyPair): void {
+  const keys = listSpecMounts(spec).map(volumeKey)
+  const copies = listPairCopies(view, id, primarySlot)
+  if (copies.length > 0 && !copies.some((copy) => keys.includes(volumeKey(copy)))) return
   if (spec.Mode?.Replicated === undefined || (spec.Mode.Replicated.Replicas ?? 1) > 1)
     throw wrongState(
       `${id} has the data of a primary and its standby: without the label ${standbyLabel}, it must have one replica`,
-    )
-  if (isPromoting)
-    throw wrongState(
-      `the standby of ${id} on ${findPairHostname(view, id, primarySlot)} is taking over: keep the label ${standbyLabel} until it has`,
     )
 }

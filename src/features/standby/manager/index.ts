@@ -2,14 +2,16 @@ import type { ManagerPart } from '../../../manager/part.js'
 import { admitStandby, warnOfScaling } from './admit.js'
 import { forecastSwitch } from './drain.js'
 import { findStandbyProblems } from './problems.js'
+import { createPromotionLoop, findUnfinishedPromotions } from './promotion-loop.js'
 import { describePair } from './protection.js'
 import { createStandbyLoop } from './standby-loop.js'
 
 export const standbyOnManager: ManagerPart = {
-  loops: (manager) => [createStandbyLoop(manager)],
+  loops: (manager) => [createStandbyLoop(manager), createPromotionLoop(manager)],
   admitService: admitStandby,
   updateWarnings: warnOfScaling,
   forecastDeparture: forecastSwitch,
+  findInSwarm: findUnfinishedPromotions,
   findInService: findStandbyProblems,
   standbyStatus: describePair,
 }

@@ -10,9 +10,11 @@ import { execInContainer } from '../../../worker/engine/exec.js'
 import { observeMs, standbyCalls, type DatabaseReport } from '../calls.js'
 import { callSupervisor, formatOrder, withSupervisor } from './container.js'
 import { Observer } from './observer.js'
+import { handlePromotion } from './promotion.js'
 
 /** The worker's side of `skep.standby`. It decides nothing, and only passes reports and orders on. */
-export const standbyOnWorker: NewWorkerPart = ({ env, engine, tasks, stopping }) => {
+export const standbyOnWorker: NewWorkerPart = (context) => {
+  const { env, engine, tasks, stopping } = context
   const api = new EngineApi(engine)
   const observers = new Map<string, Observer>()
 
@@ -35,6 +37,7 @@ export const standbyOnWorker: NewWorkerPart = ({ env, engine, tasks, stopping })
 
   return {
     calls: () => [
+      handlePromotion(context),
       handle(standbyCalls.observe, async ({ taskId, revision }, { signal }) => {
         const observer = getObserver(taskId)
         if (revision === observer.revision) await observer.changes.next(env, observeMs, signal)

@@ -122,7 +122,10 @@ export function buildEndpointRow(
   if (nodeId === undefined || attachment.addresses.length === 0 || !mayRun(task)) return undefined
 
   const isActive = task.replicaRole === 'active'
-  const isPassive = !isActive && (isActivePassive(labels) || isActivePassive(parent?.service.spec.Labels))
+  // A task from before the service became active-passive has a role too, which outlasts a rollback.
+  const hasRoles =
+    task.replicaRole !== undefined || [labels, parent?.service.spec.Labels].some(isActivePassive)
+  const isPassive = hasRoles && !isActive
   // An active task serves until its server has stopped, because no other task can take its connections before that.
   const isWanted =
     (isActive || (isDesired(task) && !isPassive)) &&

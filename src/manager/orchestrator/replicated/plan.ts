@@ -1,7 +1,7 @@
 // Scales a replicated service: decides which slots (numbered replicas) to add, and which to remove.
 import { groupBy } from '../../../env/group-by.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
-import { listSpecMounts } from '../../../model/volumes/local-volumes.js'
+import { listSpecMounts, parseServiceName, parseSlot } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { getPlacement, spreadDescriptors, spreadValue, type Strategy } from '../../policy/placement.js'
@@ -9,6 +9,7 @@ import { describeOversize } from '../../policy/service-size.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
+import { findActiveReplica } from '../../data/mirrors.js'
 import { followsData } from '../../data/mounts.js'
 import type { NodeOf } from '../node.js'
 import { listFillingTasks } from '../slot.js'
@@ -18,7 +19,10 @@ import { getReplicaCount } from '../spec.js'
 export function replicatedView(view: View, { spec }: Service, tasks: readonly Task[]): ReplicatedView {
   const strategy = getPlacement(spec.Labels).strategy ?? getPlacement(getCluster(view)?.spec.Labels).strategy
   const hasLocalData = listSpecMounts(spec).length > 0 && tasks.some((task) => followsData(view, task))
-  return { nodeOf: (id) => view.nodes.get(id), strategy, hasLocalData }
+  const copies = hasLocalData ? view.localVolumes.by('service', spec.Name) : []
+  const active = copies.flatMap((copy) => findActiveReplica(view, copy) ?? [])
+  const activeSlot = parseSlot(active.find((replica) => parseServiceName(replica) === spec.Name) ?? '')
+  return { nodeOf: (id) => view.nodes.get(id), strategy, hasLocalData, activeSlot }
 }
 
 /** The current state of one replica. */
@@ -49,6 +53,8 @@ interface ReplicatedView {
    * ones that a fresh deployment would use.
    */
   readonly hasLocalData?: boolean
+  /** The slot whose data the others only mirror. It stays, whatever its number is. */
+  readonly activeSlot?: number | undefined
 }
 
 /**
@@ -128,9 +134,10 @@ function findFreeSlots(filled: readonly Slot[], count: number): readonly number[
 function sortForScalingDown(
   slots: readonly Slot[],
   service: Service,
-  { nodeOf, strategy, hasLocalData }: ReplicatedView,
+  { nodeOf, strategy, hasLocalData, activeSlot }: ReplicatedView,
 ): readonly Slot[] {
-  if (hasLocalData === true) return slots.toSorted((a, b) => a.slot - b.slot)
+  const rank = ({ slot }: Slot) => (slot === activeSlot ? 0 : slot)
+  if (hasLocalData === true) return slots.toSorted((a, b) => rank(a) - rank(b))
   const placed = slots.map((slot) => {
     const nodeId = slot.filling.length === 1 ? slot.filling[0]?.nodeId : undefined
     return { slot, nodeId, node: nodeOf(nodeId) }

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildEndpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
+import { adoptOldCopy } from '../../../../src/features/standby/manager/pairs.js'
 import { explainUnprotected } from '../../../../src/features/standby/manager/protection.js'
 import { awaitsHandover } from '../../../../src/manager/orchestrator/handover.js'
 import type { Task } from '../../../../src/model/objects.js'
-import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -28,6 +29,63 @@ test('the label refuses a service that could not have a standby', async () => {
   ]
   for (const [spec, refusal] of refusals) await assert.rejects(fixture.addService(spec), refusal)
   await assert.rejects((await createSwarm(1)).addService(aDatabase()), /needs a second node/)
+})
+
+const data = { Type: 'volume', Source: 'data', Target: '/var/lib/postgresql' }
+const files = { Type: 'volume', Source: 'files', Target: '/files' }
+
+test('the label refuses a second volume only if a switch would leave its data behind', async () => {
+  const add = async (mount: Mount, labels = {}) =>
+    (await createSwarm()).addService(
+      aDatabase({ Labels: { ...Labels, ...labels } }, { Mounts: [data, mount] }),
+    )
+  const hostPath = { ...files, Type: 'bind', Source: '/srv/files' }
+  const nfs = { DriverConfig: { Options: { type: 'nfs', device: ':/files' } } }
+  await assert.rejects(
+    add(files),
+    /files in \/files behind: mount volume files read-only.* skep.scratch=\/files/,
+  )
+  await assert.rejects(add(hostPath, { 'skep.data': 'all' }), /mount path \/srv\/files read-only/)
+  await assert.rejects(add({ ...hostPath, Target: '/var/lib/postgresql/wal' }), /copies only the database/)
+  await add(files, { 'skep.scratch': '/files' })
+  await add({ ...files, ReadOnly: true })
+  await add({ ...files, VolumeOptions: nfs })
+  await add({ Type: 'volume', Target: '/files' })
+  await add({ Type: 'tmpfs', Target: '/files' })
+  await add(hostPath)
+})
+
+test('a database that already has a standby and a second volume can be updated, but gets no third', async () => {
+  const { fixture, service } = await createPair()
+  const withMounts = (...Mounts: Mount[]) => ({ ...aDatabase({}, { Mounts, Env: ['TZ=UTC'] }), Name: 'db' })
+  await fixture.write((tx) => tx.update('services', service.id, { spec: withMounts(data, files) }))
+  await fixture.update(fixture.service(service.id), withMounts(files, data))
+  const third = { ...files, Source: 'more', Target: '/more' }
+  await assert.rejects(
+    fixture.update(fixture.service(service.id), withMounts(data, files, third)),
+    /\/more behind/,
+  )
+})
+
+test("the label refuses a mount that the image's own VOLUME hides", async () => {
+  const add = async (container: object) =>
+    (await createSwarm()).addService(aDatabase({}, { Image: 'postgres:17', ...container }))
+  await assert.rejects(add({}), /anonymous one: mount a volume at \/var\/lib\/postgresql\/data/)
+  await add({ Env: ['PGDATA=/var/lib/postgresql/17'] })
+  await add({ Mounts: [{ ...data, Target: '/var/lib/postgresql/data' }] })
+})
+
+test('the standby takes the files that a host has from before it joined again', async () => {
+  const { fixture, view, change, listCopies } = await createPair()
+  await change({ sync: 'off' })
+  await fixture.write((tx) => {
+    tx.remove('localVolumes', tx.localVolumes.by('replica', 'db.1')[0]?.id ?? assert.fail())
+    const status = { state: TaskState.Preparing, timestampMs: 0, message: '', err: 'old copy' }
+    tx.update('tasks', 'task1', { status: { ...status, data: { fault: { index: 0 } } } })
+    adoptOldCopy(tx, tx.standbyPairs.get('db') ?? assert.fail())
+  })
+  assert.deepEqual(listCopies().sort(), ['node1 db.1', 'node2 db.2'])
+  assert.equal(view.tasks.get('task1')?.desiredState, TaskState.Shutdown)
 })
 
 test('the label adds a replica, and an update keeps the major version', async () => {

@@ -46,7 +46,7 @@ test('a database whose standby cannot take over is down without its primary', as
 test('a standby without a node is not told to scale down', async () => {
   const { view } = await createPair()
   const wait = { kind: 'duplicate', serviceName: 'db', volume: primary, server: 'replica' } as const
-  assert.match(waitText(view, wait), /^each replica of db needs a node of its own: add a node/)
+  assert.match(waitText(view, wait), /^each replica of db needs a node of its own: .*skep host add/)
 })
 
 test('only the loss of the primary is called a loss of data', async () => {
