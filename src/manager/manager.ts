@@ -449,7 +449,10 @@ export class Manager implements ManagerContext {
       createRebalancerLoop,
       createStrayLockLoop,
       createDataSearchLoop(createDataInspector(env, getCallee)),
-      createVolumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
+      createVolumeMoverLoop(listNodeObstacles, getCallee, {
+        fetchFiles: parts.find((part) => part.fetchFiles)?.fetchFiles,
+        admitRestore: (tx, move) => parts.forEach((part) => part.admitRestore?.(tx, move)),
+      }),
       createDataLocateLoop(createDataInspector(env, getCallee)),
       createDataReleaseLoop(createDataInspector(env, getCallee)),
       createIdleDataLoop(createDataInspector(env, getCallee)),

@@ -6,10 +6,10 @@ import type { Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { BackupSet } from '../model/backups/backup-sets.js'
-import type { Node, StackCopyTerms, Task } from '../model/objects.js'
+import type { Node, StackCopyTerms, Task, VolumeMove } from '../model/objects.js'
 import type { Traffic } from '../model/services/sites.js'
 import type { ServiceSpec, Spec } from '../model/spec/index.js'
-import type { Store, View } from '../store/store.js'
+import type { Store, Tx, View } from '../store/store.js'
 import type { ServeDashboard } from '../wire/calls/dashboard-call.js'
 import type { Call, CalleeOf, Caller, Handler } from '../wire/rpc/index.js'
 import type { ControlPart } from './control/context.js'
@@ -63,6 +63,11 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   readonly siteSource?: (view: View, tryKey: TryKey) => SiteSource
   /** Downloads the files of a restore from the backups. */
   readonly fetchFiles?: FetchFiles
+  /**
+   * Runs at the start of the transaction that gives restored files to their replicas.
+   * @throws {SwarmError} FailedPrecondition to fail the restore. The node then puts the earlier files back.
+   */
+  admitRestore?(tx: Tx, move: VolumeMove): void
   /**
    * Chooses the newest backups of a stack that belong together.
    * @param untilMs Infinity if the user has named no time.

@@ -13,12 +13,13 @@ export function backupStatus(backup: BackupState): readonly [Mark, string] {
   const { schedule, nextRunAt, lost, problem, hasFailed, activity, lastSuccessAt } = backup
   if (isRestoring(backup)) return ['busy', 'restoring']
   if (lost.length > 0) return ['fail', 'data unavailable']
-  if (schedule === '') return backup.isStandby ? ['off', 'now the standby'] : ['wait', 'no backup']
+  if (schedule === '') return ['wait', 'no backup']
   if (nextRunAt === undefined) return ['pause', 'suspended']
   if (activity !== 'idle') return ['busy', activity]
   if (problem !== '') return ['fail', hasFailed ? 'failed' : 'overdue']
   if (backup.lastRestore?.state === 'failed') return ['fail', 'last restore failed']
   if (lastSuccessAt === undefined) return ['off', 'scheduled']
+  if (backup.unsaved !== undefined) return ['wait', 'not all saved yet']
   return ['ok', backup.sizeBytes === undefined ? 'checked' : 'saved']
 }
 
@@ -50,10 +51,12 @@ export function findFailedBackup(
   return closest?.backup ?? (candidates.length === 1 ? candidates[0] : undefined)
 }
 
-export function formatVolumes({ volumes, leftOut = [] }: BackupState): string {
-  return [...new Set([...volumes, ...leftOut])]
-    .map((name) => (leftOut.includes(name) ? `${name} (not saved)` : name))
-    .join(', ')
+export function formatVolumes({ volumes, leftOut = [], unsaved = [] }: BackupState): string {
+  const describe = (name: string) => {
+    if (leftOut.includes(name)) return `${name} (not saved)`
+    return unsaved.includes(name) ? `${name} (no backup yet)` : name
+  }
+  return [...new Set([...volumes, ...leftOut])].map(describe).join(', ')
 }
 
 export interface DataRow extends BackupState {

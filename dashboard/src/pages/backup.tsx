@@ -1,3 +1,4 @@
+import { findBackupState } from '../../../src/model/backups/backup-names.js'
 import { restore } from '../actions/backups.js'
 import { isOneHost, serviceNamed } from '../api/derived.js'
 import { call } from '../api/http.js'
@@ -19,7 +20,7 @@ export function BackupPage({ id }: { readonly id: string }) {
   return (
     <Await loaded={useBackups()}>
       {({ backups }) => {
-        const backup = backups.find(({ name }) => name === id)
+        const backup = findBackupState(backups, id)
         return backup === undefined ? <p>{id} has no local data.</p> : <Details backup={backup} />
       }}
     </Await>

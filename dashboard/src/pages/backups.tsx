@@ -44,7 +44,7 @@ export function BackupsPage() {
 
 function Overview({ target, isReadOnly, backups }: BackupList) {
   const rows = buildDataRows(backups)
-  const unsaved = rows.filter(({ schedule, isStandby }) => schedule === '' && !isStandby).length
+  const unsaved = rows.filter(({ schedule }) => schedule === '').length
   const matches = (backup: BackupState) =>
     matchesFilter(backup.name, backup.hostname, backupStatus(backup)[1], ...backup.volumes)
   const jobs = backups.filter((backup) => backup.volumes.length === 0 && matches(backup))

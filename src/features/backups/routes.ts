@@ -17,7 +17,6 @@ import {
   defaultResticImage,
   isLeftOut,
   parseTimeLimit,
-  replicaTag,
   snapshotPath,
   swarmRepository,
   swarmTag,
@@ -48,24 +47,26 @@ import { describeRun } from '../../routes/services/runs.js'
 import type { View } from '../../store/schema.js'
 import { createDataInspector } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
+import { findHolder } from './manager/history.js'
 import {
   awaitsStart,
   findBackupFault,
   listBackupPlans,
   checkTakeOver,
   findBackup,
+  findBackupToRestore,
   hasBackups,
   isRebuilding,
-  listReplicaData,
+  listHeldData,
   requireTarget,
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
+import { listUnsavedCopies } from './manager/unsaved.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 import { dryRunFeature, requireFeature } from '../../model/cluster/cluster-version.js'
-import { isStandbyReplica } from '../../model/services/standby.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function registerBackupRoutes(
@@ -110,15 +111,17 @@ export function registerBackupRoutes(
     await control.setBackupTarget({ target: getTarget(view), isEmpty, takesOver })
   }
 
-  /** Lists the snapshots that have all these volumes and paths, oldest first. */
-  async function findSnapshots(view: View, names: readonly string[], replica = '') {
+  /** Lists the snapshots that have all these volumes and paths, oldest first. @param find chooses their job. */
+  async function findSnapshots(view: View, names: readonly string[], replica = '', find = findBackup) {
     const [name = ''] = names
-    const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
-    const tag = id === swarmPlan.id ? swarmTag(requireCluster(view).id) : replicaTag(id)
-    const paths = id === swarmPlan.id ? [] : names.map((name) => snapshotPath(parseVolumeName(name)))
-    const { listSnapshots } = await import('./manager/catalogue.js')
-    const snapshots = await listSnapshots(view, ownNode(), { id, repository }, { tag, paths })
-    return { replica: id, repository, snapshots }
+    const { listHistory, listSnapshots } = await import('./manager/catalogue.js')
+    if (name === swarmPlan.id) {
+      const filter = { tag: swarmTag(requireCluster(view).id), paths: [] }
+      return { job: swarmPlan, snapshots: await listSnapshots(view, ownNode(), swarmPlan, filter) }
+    }
+    const job = find(view, name, replica)
+    const paths = names.map((name) => snapshotPath(parseVolumeName(name)))
+    return { job, snapshots: await listHistory(view, ownNode(), job, paths) }
   }
 
   /** Chooses the snapshot of a restore, and makes the checks that need the target or the nodes. */
@@ -135,7 +138,9 @@ export function registerBackupRoutes(
     const untilMs = parseTimeLimit(at)
     const { view } = await access.manager()
     const nodeId = node && findReadyNode(view, node).id
-    const { replica, repository, snapshots } = await findSnapshots(view, names, body.replica)
+    const find = as === '' ? findBackupToRestore : findBackup
+    const { job, snapshots } = await findSnapshots(view, names, body.replica, find)
+    const { id: replica } = job
     const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
     if (found === undefined)
       throw new SwarmError(
@@ -148,12 +153,7 @@ export function registerBackupRoutes(
       await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
     }
     const { describeSnapshot } = await import('./manager/find-set.js')
-    const snapshot = await describeSnapshot(
-      view,
-      ownNode(),
-      { job: { id: replica, repository }, names },
-      found,
-    )
+    const snapshot = await describeSnapshot(view, ownNode(), { job, names }, found)
     return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot, rerunsJobs }
   }
 
@@ -213,7 +213,7 @@ export function registerBackupRoutes(
 
   serve(app, operations.snapshots, async ({ access, query }, reply) => {
     const { volume, replica } = query
-    const { repository, snapshots } = await findSnapshots(
+    const { job, snapshots } = await findSnapshots(
       (await access.manager()).view,
       [parseVolumeName(volume).source],
       replica,
@@ -221,7 +221,7 @@ export function registerBackupRoutes(
     return sendJson(reply, {
       snapshots: snapshots.map(({ id, timeMs, bytes }) => ({
         id,
-        repository,
+        repository: job.repository,
         time: formatSecond(timeMs),
         sizeBytes: bytes,
       })),
@@ -232,7 +232,7 @@ export function registerBackupRoutes(
     const { view } = await access.manager()
     const wanted = parts.map(({ volumes, replica = '' }) => {
       const names = volumes.map((name) => parseVolumeName(name).source)
-      return { job: findBackup(view, names[0] ?? '', replica), names }
+      return { job: findBackupToRestore(view, names[0] ?? '', replica), names }
     })
     const { findSet } = await import('./manager/find-set.js')
     const times = { untilMs: parseTimeLimit(at), nowMs: env.nowMs() }
@@ -296,7 +296,7 @@ export function registerBackupRoutes(
 function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly BackupState[] {
   const plans = new Map(listBackupPlans(view, skipFailing).map((plan) => [plan.id, plan]))
   const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
-  const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
+  const lastRestores = new Map(moves.map(({ id, restore }) => [findHolder(view, restore?.replica ?? ''), id]))
   const nextRun = memoize((schedule: string) =>
     formatTime(parseSchedule({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
@@ -324,6 +324,11 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
           )
         : []),
     ]
+    const unsaved = plan
+      ? listUnsavedCopies(view, plan)
+          .map(({ source }) => source)
+          .toSorted()
+      : []
     const stackName = service && getStackName(service)
     return {
       name,
@@ -332,9 +337,9 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
       saved: copies.flatMap((copy) => (isRestorable(view, name, copy) ? copy.source : [])).toSorted(),
       ...(leftOut.length > 0 && { leftOut }),
+      ...(unsaved.length > 0 && { unsaved }),
       hostname: copies[0] === undefined ? '' : getCopyHostname(view, copies[0]),
       schedule: plan?.schedule ?? '',
-      ...(isStandbyReplica(view, name) && { isStandby: true }),
       ...(plan && !isRebuilding(view) && { nextRunAt: nextRun(plan.schedule) }),
       ...(plan?.kind === 'data' && { mode: plan.rules.mode }),
       activity: run?.step ?? (isRequested ? 'waiting' : 'idle'),
@@ -350,9 +355,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     }
   }
   return [
-    ...listReplicaData(view, skipFailing)
-      // A standby lacks no backup. It is listed only for those from its time as the primary.
-      .filter(({ replica }) => !isStandbyReplica(view, replica) || view.backups.get(replica) !== undefined)
+    ...listHeldData(view, skipFailing)
       .map(({ replica, copies }) => buildState(replica, copies, plans.get(replica)))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : buildState(plan.id, [], plan))),

@@ -39,7 +39,7 @@ import {
   type LockedVolume,
 } from '../../model/objects.js'
 import { listEarlierReleases } from '../../model/services/releases.js'
-import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
+import { isDesired, isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { findSuccessorRelease } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
@@ -197,6 +197,14 @@ export function findReadyNode(view: View, { hostname }: Copy): Node | undefined 
 /** Returns the service of a replica such as `db.1`, unless it was removed. */
 export function findReplicaService(view: View, replica: string): Service | undefined {
   return view.services.by('name', parseServiceName(replica).toLowerCase())[0]
+}
+
+/** Whether a replicated service has all its replicas, and this one is not among them. */
+export function isScaledAway(view: View, replica: string): boolean {
+  const service = findReplicaService(view, replica)
+  const wanted = service?.spec.Mode?.Replicated?.Replicas ?? 0
+  const replicas = new Set(view.tasks.by('service', service?.id).filter(isLive).map(replicaName))
+  return wanted > 0 && replicas.size >= wanted && !replicas.has(replica)
 }
 
 /** Stores the markers that a task's node has reported, if they are newer than the recorded ones. */

@@ -12,7 +12,7 @@ import {
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
-import { listCopies, findCopy, findReplicaService } from './copies.js'
+import { listCopies, findCopy, findReplicaService, isScaledAway } from './copies.js'
 
 type Source = Pick<VolumeMove, 'volumes' | 'from'>
 
@@ -96,6 +96,10 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const { replica, snapshot, jobs = [], rerunsJobs } = restore
   const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${formatSecond(outage.lostAtMs)}`
   const warnings = [`${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`]
+  if (isScaledAway(view, replica))
+    warnings.push(
+      `${replica} does not run, so clients see none of these files until its service is scaled up`,
+    )
   if (outage?.mayStillWrite ?? mayStillWrite(view, move)) warnings.push(formatOldWriter(move))
   if (mayRestoreDump(view, replica, move)) {
     const command = quoteCommand(argv('skep backup now', parseServiceName(replica)))

@@ -14,6 +14,11 @@ const maxErrorLength = 500
 
 export const keepsRecentRuns = (view: ClusterView): boolean => clusterVersion(view) >= 2
 
+/** Returns the history that the runs of several jobs make. */
+export function keepRecentRuns(runs: readonly RecentRun[]): readonly RecentRun[] {
+  return runs.toSorted((a, b) => b.startedAtMs - a.startedAtMs).slice(0, maxRecentRuns)
+}
+
 /** Returns the fields that add `run` to the history of a job. There are none until the cluster version allows them. */
 export function addRecentRun(view: ClusterView, { recentRuns = [] }: RunHistory, run: RecentRun): RunHistory {
   if (!keepsRecentRuns(view)) return {}

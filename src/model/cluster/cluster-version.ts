@@ -62,6 +62,8 @@ export const stackCopyFeature: FeatureGate = {
 export const emptyCopyFeature: FeatureGate = { since: 4, title: "a copy without its original's variables" }
 export const removedCopyFeature: FeatureGate = { since: 4, title: 'the record of a removed copy' }
 export const previewUserFeature: FeatureGate = { since: 4, title: 'a user for previews' }
+/** Until then, each replica of a database with a standby has its own backup job. */
+export const databaseRestoreFeature: FeatureGate = { since: 4, title: 'restoring a database with a standby' }
 
 export const storedVariablesFeature: FeatureGate = {
   since: 3,

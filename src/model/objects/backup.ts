@@ -30,6 +30,10 @@ export interface BackupJob extends Meta {
   readonly repository: string
   /** The volumes and paths that it has saved. If data is lost, the leader corrects this list from the backup target. */
   readonly volumes: readonly string[]
+  /** Set if the backups of the service's replicas 1 and 2 form one history, because they take turns at its data. */
+  readonly isShared?: true
+  /** The tags of the other replica's snapshots. This replica's get them too, as long as it has this `subject`. */
+  readonly inheritedTags?: { readonly subject: string; readonly tags: readonly string[] }
   /** The next scheduled run is the first one after this time. */
   readonly scheduledAfterMs: number
   /** Set while a run is due, but has not started. */

@@ -1,24 +1,13 @@
 // A service with the label `skep.standby` runs a database in two replicas: a primary and its standby. These
 // helpers are for features. The core asks `active-passive.ts` instead.
-import type { PairSlot, StandbyPair } from '../objects.js'
+import type { PairSlot } from '../objects.js'
 import type { ServiceSpec } from '../spec/index.js'
-import { parseServiceName, parseSlot } from '../volumes/local-volumes.js'
 
 export const standbyLabel = 'skep.standby'
 
 export const hasStandby = (labels: ServiceSpec['Labels']): boolean => labels?.[standbyLabel] !== undefined
 
 export const otherSlot = (slot: PairSlot): PairSlot => (slot === 1 ? 2 : 1)
-
-/** Whether a replica, such as `db.2`, only follows its service's primary. */
-export function isStandbyReplica(view: PairView, replica: string): boolean {
-  const pair = view.standbyPairs.get(parseServiceName(replica))
-  return pair !== undefined && pair.generation > 0 && pair.primarySlot !== parseSlot(replica)
-}
-
-interface PairView {
-  readonly standbyPairs: { get(id: string): StandbyPair | undefined }
-}
 
 /** A database with a standby, as the status shows it. `StandbyStateSchema` describes the fields. */
 export interface StandbyStatus {

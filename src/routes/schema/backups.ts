@@ -92,7 +92,12 @@ const BackupSetSchema = responseStruct(
 const BackupStateSchema = responseStruct(
   'BackupState',
   {
-    name: example('db.1', text('A replica, `(swarm)`, or `(check of REPOSITORY)`.')),
+    name: example(
+      'db.1',
+      text(
+        'A replica, `(swarm)`, or `(check of REPOSITORY)`. A database with a standby has only its present primary.',
+      ),
+    ),
     stackName: optional(text('The stack of the replica’s service.')),
     volumes: texts('The replica’s volumes and host paths.'),
     lost: texts('Those of `volumes` whose node is gone, or lacks them after a restore of the swarm.'),
@@ -102,11 +107,11 @@ const BackupStateSchema = responseStruct(
         'Those of `volumes` that `skep.backup.paths` leaves out, and the container paths of anonymous volumes.',
       ),
     ),
+    unsaved: optional(
+      texts('Those of `volumes` that are new since the last success, and wait for the next.'),
+    ),
     hostname: text('The node with the replica’s data. Otherwise empty.'),
     schedule: text('A cron schedule in UTC. Empty if this data has no backup.'),
-    isStandby: optional(
-      flag('Present for a former primary. It has no schedule, because the present one is saved.'),
-    ),
     nextRunAt: optional(time('The next time of the schedule. Absent while the swarm only reads its target.')),
     mode: optional(oneOf(['live', 'pause', 'stop'], 'What a backup does to the replica.')),
     activity: oneOf(['idle', 'waiting', ...backupSteps], 'The current step.'),

@@ -35,16 +35,28 @@ export class StandbyLab {
 
   /** Deploys the database without a standby, and creates the table of the writers. */
   async start(): Promise<void> {
+    this.servers = await bootTwoServers(this.base, 'bucket')
+    await this.#importImages()
+    await this.#deploy('{}')
+    await this.sql((await this.base.task('shop_db')).host, createWritesTable)
+  }
+
+  /** Destroys both servers, and boots two that have only the images. */
+  async replaceServers(): Promise<void> {
+    await this.base.destroy()
+    await this.base.boot([{ engine: 'docker' }, { engine: 'docker' }])
+    this.servers = this.base.cluster.nodes.map((node, at) => ({ node, host: this.base.hosts.host(at + 1) }))
+    await this.#importImages()
+  }
+
+  async #importImages(): Promise<void> {
     const writer = sqlWriterPath()
     const clientRoot = cachedRoot('sql-writer', [writer], (root) => root.add(writer, '/bin/sql-writer'))
-    this.servers = await bootTwoServers(this.base, 'bucket')
     for (const { host } of this.servers) {
       await importAppImage(host.socketPath, this.#image)
       await importArchive(host.socketPath, clientRoot, 'client:latest', ['CMD ["sleep", "1000000"]'])
       await host.disk?.flush()
     }
-    await this.#deploy('{}')
-    await this.sql((await this.base.task('shop_db')).host, createWritesTable)
   }
 
   addStandby(): Promise<void> {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BackupState } from '../../../dashboard/src/api/types.js'
-import { buildDataRows, findFailedBackup, formatVolumes } from '../../../dashboard/src/model/backups.js'
+import {
+  backupStatus,
+  buildDataRows,
+  findFailedBackup,
+  formatVolumes,
+} from '../../../dashboard/src/model/backups.js'
 
 const data = (name: string, fields: Partial<BackupState> = {}): BackupState => ({
   name,
@@ -33,6 +38,15 @@ test('a failed backup stays in sight, and so does the copy on another host', () 
   const web = data('web', { schedule })
   assert.deepEqual(rows(web, data('app', { schedule, problem: 'no room' })), ['app+web: files'])
   assert.deepEqual(rows(web, data('app', { hostname: 'b' })), ['web: files', 'app: files'])
+})
+
+test('a replica is not shown as saved while its last backup lacks a volume', () => {
+  const time = '2027-01-01T00:00:00Z'
+  const saved = data('web', { schedule, nextRunAt: time, lastSuccessAt: time, sizeBytes: 1 })
+  assert.deepEqual(backupStatus(saved), ['ok', 'saved'])
+  const grown = { ...saved, volumes: ['files', 'new'], unsaved: ['new'] }
+  assert.deepEqual(backupStatus(grown), ['wait', 'not all saved yet'])
+  assert.equal(formatVolumes(grown), 'files, new (no backup yet)')
 })
 
 test('a past problem leads to the backup that failed at that time', () => {

@@ -2,6 +2,7 @@
 
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
+import { findBackupState } from '../../../model/backups/backup-names.js'
 import { swarmJobId } from '../../../model/backups/backups.js'
 import { parseServiceName } from '../../../model/volumes/local-volumes.js'
 import { formatBytes } from '../../../model/text/units.js'
@@ -198,7 +199,9 @@ async function watch(client: DaemonClient, names: readonly string[]): Promise<vo
   const show = backupCommand.opts().format === 'text' ? statusLine(process.stdout) : () => undefined
   for (;;) {
     const response = await readWithRetries(() => call(client, 'GET /skep/v1/backups'), show)
-    const backups = response.backups.filter(({ name, schedule }) => names.includes(name) && schedule !== '')
+    const scheduled = response.backups.filter(({ schedule }) => schedule !== '')
+    const watched = names.map((name) => findBackupState(scheduled, name))
+    const backups = scheduled.filter((backup) => watched.includes(backup))
     const busy = backups.filter(({ activity }) => activity !== 'idle')
     show(busy.map((backup) => `${backup.name}: ${activityText(backup)}`).join(', '))
     if (busy.length === 0) {
@@ -234,11 +237,13 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
 }
 
 function statusText(backup: BackupState): string {
-  const { schedule, lost, problem, hasFailed, activity, lastSuccessAt } = backup
-  if (schedule === '') return backup.isStandby ? 'now the standby' : 'no backup'
+  const { schedule, lost, problem, hasFailed, activity, lastSuccessAt, unsaved } = backup
+  if (schedule === '') return 'no backup'
   if (lost.length > 0) return 'lost with its node'
   if (problem !== '') return `${hasFailed ? 'failed' : 'overdue'}: ${problem}`
-  return activity === 'idle' ? (lastSuccessAt ? 'ok' : 'scheduled') : activityText(backup)
+  if (activity !== 'idle') return activityText(backup)
+  if (unsaved !== undefined) return `no backup of ${unsaved.join(', ')} yet`
+  return lastSuccessAt ? 'ok' : 'scheduled'
 }
 
 function activityText({ activity, doneBytes, totalBytes }: BackupState): string {

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
@@ -7,7 +6,7 @@ import { findActiveMove } from '../../../manager/data/moves.js'
 import { listImagesToSave } from '../../../manager/policy/local-images.js'
 import { keepsRecentRuns } from '../../../manager/policy/recent-runs.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
-import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
+import { repositoryAccess, replicaTag, snapshotPath } from '../../../model/backups/backups.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { describeDifference } from '../../../model/volumes/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
@@ -33,6 +32,7 @@ import type { Store, Tx, View } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
+import { listHistoryReplicas } from './history.js'
 import {
   listActiveTasks,
   awaitsBackupKey,
@@ -43,6 +43,7 @@ import {
   type DataPlan,
 } from './plans.js'
 import { withProgress } from './progress.js'
+import { chooseTags, emptyDirectory } from './tags.js'
 import type { Tidier } from './tidier.js'
 
 const pollMs = 50
@@ -285,16 +286,10 @@ export class BackupAttempt {
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })
-    // restic applies its retention rules to each set of tags. Tagging by directory keeps the snapshots of a new or
-    // empty directory from replacing those of the old one.
-    const directories = facts
-      .map(({ marker, hasFiles }) => (hasFiles === false ? 'empty' : (marker?.id ?? '')))
-      .toSorted()
-    const tags = [
-      replicaTag(id),
-      subjectTag(getBackupSubject(plan)),
-      `data=${createHash('sha256').update(directories.join()).digest('hex').slice(0, 12)}`,
-    ]
+    const directories = facts.map(({ marker, hasFiles }) =>
+      hasFiles === false ? emptyDirectory : (marker?.id ?? ''),
+    )
+    const tags = [...chooseTags(view, plan, directories)]
     const args = { ...this.#task, volumes, tags, ...(base ? { parent: base.id } : this.#findParent(plan)) }
     const draft = await this.#copy(step, signal, (options) => {
       this.#copiedAt = { atMs: env.nowMs(), clusterMs: store.clock.nowMs() }
@@ -312,8 +307,12 @@ export class BackupAttempt {
     if (draft.bytes > 0) return draft
     // An empty snapshot must not become the newest if the last one has files. The store forgets earlier backups when
     // the target changes, so ask the repository.
-    const query = { repository: this.#task.repository, tag: replicaTag(id), paths: [] }
-    const newest = (await this.#callee.call(backupCalls.list, query, { signal })).at(-1)
+    const snapshots = []
+    for (const replica of listHistoryReplicas(view, id)) {
+      const query = { repository: this.#task.repository, tag: replicaTag(replica), paths: [] }
+      snapshots.push(...(await this.#callee.call(backupCalls.list, query, { signal })))
+    }
+    const newest = snapshots.sort((a, b) => a.timeMs - b.timeMs).at(-1)
     if ((newest?.bytes ?? 0) === 0) return draft
     throw new Error('its data is empty, so the last backup with files stays the newest')
   }

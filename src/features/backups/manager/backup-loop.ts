@@ -31,6 +31,8 @@ import {
   type BackupPlan,
 } from './plans.js'
 import { mayStartJob } from './concurrency.js'
+import { followHolder } from './handover.js'
+import { findHolder, isTakingOver } from './history.js'
 import { keepsDump, skipForDump } from './restored-dumps.js'
 import { isFollowedBy, precedes } from './sets.js'
 import { Tidier } from './tidier.js'
@@ -104,6 +106,7 @@ export function createBackupLoop(
         siblings.some((other) => waitsFor(plan, other)) ||
         !mayStartJob(plan, running, { periodMs: computePeriod(plan, env.nowMs()), tidyWaits }) ||
         yieldsToMove(view, plan) ||
+        isTakingOver(view, id) ||
         (state !== 'ready' && state !== 'down') ||
         (plan.kind !== 'check' && !tidier.makeWay(repository, isInUse))
       )
@@ -222,10 +225,15 @@ export function createBackupLoop(
           (table === 'backups' && before?.isRequested !== after?.isRequested) ||
           (table === 'volumeMoves' && before?.state !== after?.state) ||
           (table === 'clusters' &&
-            (before?.backupTarget !== after?.backupTarget || before?.keyRotation !== after?.keyRotation)) ||
+            (before?.backupTarget !== after?.backupTarget ||
+              before?.keyRotation !== after?.keyRotation ||
+              before?.clusterVersion !== after?.clusterVersion)) ||
           (table === 'services' && before?.spec !== after?.spec && hasAccessRules(after)) ||
           // The backup of a removed service must end at once, because its volumes may be deleted next.
           (table === 'services' && after === undefined && attempts.size > 0) ||
+          (table === 'standbyPairs' &&
+            (before?.generation !== after?.generation || before?.isPromoting !== after?.isPromoting)) ||
+          (table === 'localVolumes' && before?.users !== after?.users && hasSharedJob(store.view)) ||
           table === 'users' ||
           table === 'logins' ||
           table === 'stacks'
@@ -256,6 +264,8 @@ export function createBackupLoop(
           const isNeeded = getNeededPlanIds(tx).has(id)
           // The record shows a run that this leader is not executing, as after a leader change. Start that run again.
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })
+          if (!attempts.has(id)) followHolder(tx, id)
+          if (findHolder(tx, id) !== id) return
           if (job !== undefined && !isNeeded && !queue.errors.isSuspect(id)) retire(tx, id)
           // A swarm that is restored later finds a replica's backups only if the saved state includes its service.
           if (plan?.kind === 'data' && job === undefined && isSwarmStale(tx)) requestBackup(tx, swarmPlan)
@@ -300,6 +310,8 @@ function summarizeState(view: View): string {
       ),
   ])
 }
+
+const hasSharedJob = (view: View) => view.backups.unsorted().some(({ isShared }) => isShared)
 
 const hasAccessRules = (service: Service | undefined) => listAccessRules(service?.spec.Labels).length > 0
 

@@ -3,13 +3,14 @@
 import { isMissing } from '../../../manager/data/copies.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { ManagerContext } from '../../../manager/part.js'
-import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
+import { repositoryAccess, replicaTag, snapshotPath } from '../../../model/backups/backups.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { LocalVolume } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls } from '../calls.js'
 import { listFailoverPlans } from './failover.js'
+import { listHistoryReplicas } from './history.js'
 import {
   ensureBackupJob,
   isRebuilding,
@@ -18,6 +19,7 @@ import {
   getBackupSubject,
   type JobName,
 } from './plans.js'
+import { getSubjectTags } from './tags.js'
 
 const backoff = { firstMs: 5000, maxMs: 60_000 }
 /** Limits concurrent snapshot listings. A node serves only a few at once, and a user's restore needs one too. */
@@ -48,6 +50,17 @@ export async function listSnapshots(
 export type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 
 /**
+ * Lists the snapshots of a replica's data that have all these paths, oldest first, whichever replica has made them.
+ * @throws {SwarmError} as `listSnapshots`.
+ */
+export async function listHistory(view: View, callee: Callee, job: JobName, paths: string[]) {
+  const snapshots: Snapshot[] = []
+  for (const replica of listHistoryReplicas(view, job.id))
+    snapshots.push(...(await listSnapshots(view, callee, job, { tag: replicaTag(replica), paths })))
+  return snapshots.sort((a, b) => a.generation - b.generation || a.timeMs - b.timeMs)
+}
+
+/**
  * Control loop that lists the snapshots of lost data in the backup target, and corrects the table `backups`. Failovers
  * and the advice of `skep status` read only that table. `isCatalogued` marks the data that has been looked up.
  */
@@ -62,12 +75,13 @@ export function createCatalogueLoop({ getCallee, nodeId }: ManagerContext): Loop
       const paths = [snapshotPath(copy)]
       const responses: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
       for (const job of listPossibleJobs(view, copy)) {
-        const list = (...tags: string[]) =>
-          listSnapshots(view, getCallee(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
+        const callee = getCallee(nodeId)
         const plan = listFailoverPlans(view).find(({ id }) => id === job.id)
         const subject = plan === undefined ? '' : getBackupSubject(plan)
-        const usable = plan === undefined ? [] : await list(subjectTag(subject))
-        responses.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
+        const tag = plan && getSubjectTags(view, plan).join()
+        const usable = tag === undefined ? [] : await listSnapshots(view, callee, job, { tag, paths })
+        const isSaved = usable.length > 0 || (await listHistory(view, callee, job, paths)).length > 0
+        responses.push({ job, subject, usable, isSaved })
       }
       await store.update((tx) => {
         if (getCluster(tx)?.backupTarget?.setAtMs !== setAtMs || !needsCatalogue(tx, copy.id)) return

@@ -3,15 +3,15 @@ import { skipFailing } from '../../../env/error-boundary.js'
 import { mapLimit } from '../../../env/map-limit.js'
 import { isRestorable } from '../../../manager/data/copies.js'
 import type { ManagerPart } from '../../../manager/part.js'
-import { isLeftOut, replicaTag, repositoryAccess, snapshotPath } from '../../../model/backups/backups.js'
+import { isLeftOut, repositoryAccess, snapshotPath } from '../../../model/backups/backups.js'
 import type { VolumeRestore } from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { parseVolumeName } from '../../../model/volumes/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls } from '../calls.js'
-import { listSnapshots, type Snapshot } from './catalogue.js'
-import { keepOutermost, listBackupPlans, listReplicaData, requireTarget, type JobName } from './plans.js'
+import { listHistory, type Snapshot } from './catalogue.js'
+import { keepOutermost, listBackupPlans, listHeldData, requireTarget, type JobName } from './plans.js'
 import { chooseSet } from './sets.js'
 
 /** A node serves only a few listings at once, and the catalogue needs some too. */
@@ -38,7 +38,7 @@ export async function findSet(
     names,
     replica: job.id,
     plan: plans.find(({ id }) => id === job.id),
-    snapshots: await listSnapshots(view, callee, job, { tag: replicaTag(job.id), paths: toPaths(names) }),
+    snapshots: await listHistory(view, callee, job, toPaths(names)),
   }))
   return chooseSet<Snapshot, Wanted>(await Promise.all(candidates), untilMs, nowMs)
 }
@@ -65,7 +65,7 @@ export const findBackupSet: NonNullable<ManagerPart['findBackupSet']> = async (m
   requireTarget(view)
   // A job that has lost its label keeps its old backups. So one that still runs goes first, if they share a volume.
   const lastSuccessMs = (replica: string) => view.backups.get(replica)?.last?.atMs ?? 0
-  const data = listReplicaData(view, skipFailing)
+  const data = listHeldData(view, skipFailing)
     .filter(({ service }) => getStackName(service) === stack)
     .toSorted((a, b) => lastSuccessMs(b.replica) - lastSuccessMs(a.replica))
   const taken = new Set<string>()

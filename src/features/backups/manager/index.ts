@@ -14,7 +14,12 @@ import { findBackupSet } from './find-set.js'
 import { backupKeyPart } from './keys.js'
 import { createLeaseLoop, renewLeases } from './leases.js'
 import { checkLiveBackup, findLiveDatabaseWarnings } from './live-databases.js'
-import { findBackupProblems, findGrowthWarnings, findResticWarnings } from './problems.js'
+import {
+  findBackupProblems,
+  findGrowthWarnings,
+  findResticWarnings,
+  findUnsavedWarnings,
+} from './problems.js'
 import { restoreLoop } from './restore-loop.js'
 import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 import { writeOrPreview } from '../../../manager/control/dry-run.js'
@@ -53,6 +58,7 @@ export const backupsOnManager: ManagerPart = {
       problems: [...findBackupProblems(facts), ...problems],
       warnings: [
         ...findResticWarnings(facts.view),
+        ...findUnsavedWarnings(facts.view),
         ...findGrowthWarnings(facts.view),
         ...findLiveDatabaseWarnings(facts.view),
         ...warnings,

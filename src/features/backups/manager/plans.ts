@@ -2,6 +2,7 @@
 // saves a replica's data, saves the swarm's state, or checks a restic repository. A "copy" (`LocalVolume`) is the
 // record of one volume or host path on one node.
 
+import { Type } from 'typebox'
 import { groupBy } from '../../../env/group-by.js'
 import {
   awaitsCatalogue,
@@ -10,6 +11,7 @@ import {
   findCopy,
   findReplicaCopy,
   isRestorable,
+  isScaledAway,
   findReplicaService,
 } from '../../../manager/data/copies.js'
 import { getReplicaVersion, findDeclaringSpec } from '../../../manager/data/mounts.js'
@@ -47,9 +49,10 @@ import { parseSchedule } from '../../../model/services/schedule.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
-import { noBoundary } from '../../../env/error-boundary.js'
+import { noBoundary, skipFailing } from '../../../env/error-boundary.js'
 import { getSafeBackupRules, listDatabaseMounts } from './live-databases.js'
-import { isStandbyReplica } from '../../../model/services/standby.js'
+import { findHolder } from './history.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -97,6 +100,20 @@ export function getBackupSubject({ copies, rules }: DataPlan): string {
   return JSON.stringify([rules.mode === 'live', directories])
 }
 
+const subjectShape = new Shape(Type.Tuple([Type.Boolean(), Type.Array(Type.String())]))
+
+/** Returns the marker ID that each volume or path has in a subject. It is empty for a directory without a marker. */
+export function parseBackupSubject(subject: string): ReadonlyMap<string, string> | undefined {
+  const [, directories] = subjectShape.parse(subject) ?? []
+  if (directories === undefined) return undefined
+  const markers = new Map<string, string>()
+  for (const directory of directories) {
+    const space = directory.lastIndexOf(' ')
+    markers.set(directory.slice(0, space), directory.slice(space + 1))
+  }
+  return markers
+}
+
 /** The local data that one replica, such as `db.1`, has written and still mounts. */
 interface ReplicaData {
   readonly replica: string
@@ -127,6 +144,11 @@ export function listReplicaData(view: View, tryKey = noBoundary): readonly Repli
       .slice(0, 1)
       .map(({ replica, service }) => ({ replica, service, copies: group.map(({ copy }) => copy) })),
   )
+}
+
+/** Leaves out the data of standbys. Their files would start read-only, and a pause would hold up the primary's commits. */
+export function listHeldData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
+  return listReplicaData(view, tryKey).filter(({ replica }) => findHolder(view, replica) === replica)
 }
 
 /** Finds the mount through which a replica writes to a volume or path. */
@@ -173,7 +195,7 @@ export function findCopiesToLock(
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
 export function listBackupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
-  const data = listReplicaData(view, tryKey).flatMap(
+  const data = listHeldData(view, tryKey).flatMap(
     (data) => tryKey(data.replica, () => dataPlan(view, data)) ?? [],
   )
   const saves = [...data, swarmPlan]
@@ -189,10 +211,15 @@ function dataPlan(view: View, { replica: id, service, copies: all }: ReplicaData
   const rules = getSafeBackupRules(view, service.spec)
   const repository = getRepository(service.spec.Name, getStackName(service))
   const copies = all.filter((copy) => !isLeftOut(service, id, copy))
-  // A standby's files would start read-only, and pausing it would hold up the primary's commits.
-  if (rules === undefined || copies.length === 0 || isStandbyReplica(view, id)) return undefined
+  if (rules === undefined || copies.length === 0) return undefined
   const hasDatabase = listDatabaseMounts(service.spec).some((mount) => savesMount(service.spec, mount))
   return { kind: 'data', id, repository, schedule: rules.schedule, rules, copies, hasDatabase }
+}
+
+/** Returns the plan that a replica has, or would have if it were no standby. */
+export function findDataPlan(view: View, replica: string): DataPlan | undefined {
+  const data = listReplicaData(view, skipFailing).find((data) => data.replica === replica)
+  return data && dataPlan(view, data)
 }
 
 /** Lists a replica's tasks that should run, including one that has no node yet. */
@@ -289,7 +316,8 @@ export function requireTarget(view: View): BackupTarget {
 
 /** Lists the jobs that may have saved a copy. Labels do not count, because a restored swarm may have older ones. */
 export function listPossibleJobs(view: View, copy: LocalVolume): readonly JobName[] {
-  return firstReplicas(copy).flatMap((id) => {
+  return firstReplicas(copy).flatMap((user) => {
+    const id = findHolder(view, user)
     const service = findReplicaService(view, id)
     return (
       view.backups.get(id) ??
@@ -299,17 +327,24 @@ export function listPossibleJobs(view: View, copy: LocalVolume): readonly JobNam
 }
 
 /**
- * Finds the job whose snapshots may contain a volume or host path.
+ * Finds the job whose snapshots may contain a volume or host path. Either replica of a database with a standby stands
+ * for the one that holds its data.
  * @throws {SwarmError} NotFound; FailedPrecondition if `replica` is empty, and several replicas have their own copy.
  */
-export function findBackup(view: View, name: string, replica: string): JobName {
+export function findBackup(view: View, name: string, wanted: string): JobName {
+  const replica = findHolder(view, wanted)
   const key = volumeKey(parseVolumeName(name))
-  const recorded = listBackups(view, name)
+  const recorded = listBackups(view, name).map(({ id, repository }) => ({
+    id: findHolder(view, id),
+    repository,
+  }))
   const isOnRecord = recorded.some(({ id }) => replica === '' || id === replica)
   const possible = isOnRecord
     ? []
     : listCopies(view, parseVolumeName(name)).flatMap((copy) => listPossibleJobs(view, copy))
-  const all = [...new Set([...recorded, ...possible])]
+  const all = [...groupBy([...recorded, ...possible], ({ id }) => id).values()].flatMap((jobs) =>
+    jobs.slice(0, 1),
+  )
   const jobs = all.filter(({ id }) => replica === '' || id === replica)
   const owners = jobs.filter(({ id }) => findReplicaCopy(view, id, key) !== undefined)
   if (new Set(owners.map(({ id }) => findReplicaCopy(view, id, key))).size > 1) {
@@ -332,7 +367,19 @@ export function findBackup(view: View, name: string, replica: string): JobName {
   const choices = all.map(({ id }) => id).toSorted()
   throw errorWithRemedies(
     'NotFound',
-  )`${option('replica')} must be ${choices.join(' or ')} for ${key}, not ${replica}`
+  )`${option('replica')} must be ${choices.join(' or ')} for ${key}, not ${wanted}`
+}
+
+/**
+ * Like `findBackup`, for a restore that replaces the data.
+ * @throws {SwarmError} also FailedPrecondition if the service runs without that replica, and the user has not named it.
+ */
+export function findBackupToRestore(view: View, name: string, wanted: string): JobName {
+  const job = findBackup(view, name, wanted)
+  if (wanted !== '' || !isScaledAway(view, job.id)) return job
+  throw errorWithRemedies(
+    'FailedPrecondition',
+  )`only ${job.id} has backups of ${name}, but its service now runs without it, so clients would not see them: restore a copy with ${option('as')}, or name it with ${option('replica')}`
 }
 
 /** Leaves out the paths that another one contains. */

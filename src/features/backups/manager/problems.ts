@@ -25,7 +25,7 @@ import {
   systemImages,
   versionInTag,
 } from '../../../model/images/system-images.js'
-import { argv } from '../../../model/text/shell.js'
+import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
@@ -34,9 +34,10 @@ import {
   findBackupFault,
   listBackupPlans,
   isRebuilding,
-  listReplicaData,
+  listHeldData,
   type BackupPlan,
 } from './plans.js'
+import { listUnsavedCopies } from './unsaved.js'
 import { getReplicaVersion, isUnrecorded } from '../../../manager/data/mounts.js'
 import { findAnonymousDatabase } from '../../../manager/data/anonymous-databases.js'
 import { mountByNameCommand } from '../../../manager/data/waits.js'
@@ -63,6 +64,19 @@ export function findBackupProblems({ view, nowMs }: ProblemFacts): readonly Prob
     ...lapsedBackups(view, plans),
     ...plans.flatMap((plan) => findJobProblems(view, plan, nowMs)),
   ]
+}
+
+/** Warns about new data that waits for its first backup, while the last success of its replica suggests otherwise. */
+export function findUnsavedWarnings(view: View): readonly Warning[] {
+  if (isRebuilding(view)) return []
+  return listBackupPlans(view, skipFailing).flatMap((plan) => {
+    const names = listUnsavedCopies(view, plan).map(volumeKey)
+    if (names.length === 0) return []
+    const name = parseServiceName(plan.id)
+    const command = quoteCommand(argv('skep backup now', name))
+    const text = `${plan.id} has no backup of ${names.join(' and ')} yet: wait for its schedule, or run ${command}`
+    return { text, services: [name] }
+  })
 }
 
 /** Warns about repositories whose old snapshots cannot be deleted. */
@@ -141,30 +155,28 @@ function findJobProblems(view: View, plan: BackupPlan, nowMs: number): readonly 
 /** Finds data that had backups, but has lost its `skep.backup` label, or has no backup on a new target. */
 function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   if (plans.length === 0) return []
-  return listReplicaData(view, skipFailing).flatMap(
-    ({ replica, service: { spec } }): Problem | readonly [] => {
-      const job = view.backups.get(replica)
-      const hasLabel = spec.Labels?.[backupLabel] !== undefined
-      if (job === undefined || job.volumes.length === 0) return []
-      if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
-      const name = parseServiceName(replica)
-      const [text, remedy]: [string, Remedy] = hasLabel
-        ? [
-            `${replica} has had no backup since the target was set`,
-            {
-              text: 'Make one, or wait for its schedule.',
-              kind: 'backup',
-              command: argv('skep backup now', name),
-            },
-          ]
-        : [
-            `${replica} had backups, but has lost the label ${backupLabel}`,
-            { text: 'Add its labels again. If it has a Compose file, add them there.' },
-          ]
-      const id = problemId('lapsed', replica, job.scheduledAfterMs)
-      return { id, kind: hasLabel ? 'backup' : 'no-backup', text, remedies: [remedy], services: [name] }
-    },
-  )
+  return listHeldData(view, skipFailing).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
+    const job = view.backups.get(replica)
+    const hasLabel = spec.Labels?.[backupLabel] !== undefined
+    if (job === undefined || job.volumes.length === 0) return []
+    if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
+    const name = parseServiceName(replica)
+    const [text, remedy]: [string, Remedy] = hasLabel
+      ? [
+          `${replica} has had no backup since the target was set`,
+          {
+            text: 'Make one, or wait for its schedule.',
+            kind: 'backup',
+            command: argv('skep backup now', name),
+          },
+        ]
+      : [
+          `${replica} had backups, but has lost the label ${backupLabel}`,
+          { text: 'Add its labels again. If it has a Compose file, add them there.' },
+        ]
+    const id = problemId('lapsed', replica, job.scheduledAfterMs)
+    return { id, kind: hasLabel ? 'backup' : 'no-backup', text, remedies: [remedy], services: [name] }
+  })
 }
 
 /** Finds the services whose backup label will produce no backup. */

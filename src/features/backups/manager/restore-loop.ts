@@ -13,6 +13,7 @@ import type { RestoreRecovery, VolumeMove, VolumeRestore } from '../../../model/
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Tx } from '../../../store/store.js'
 import { lostWritesId } from './failover-problems.js'
+import { findHolder } from './history.js'
 import { findBackupFault, listBackupPlans, isRebuilding, requestBackup } from './plans.js'
 import { planNextStep } from './recovery.js'
 import { removeRerunJob, rerun, listStackServices } from './reruns.js'
@@ -96,10 +97,10 @@ function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
   return move.state === 'installing' || !listSourceCopies(tx, move).some(({ lease }) => lease)
 }
 
-/** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */
+/** Returns the replica that uses the restored files. Its service may have been renamed, or its standby promoted. */
 function findCurrentReplica(tx: Tx, { replica = '' }: VolumeRestore): string {
   const users = tx.localVolumes.by('replica', replica).flatMap((copy) => copy.users)
-  return [replica, ...users].find((user) => findReplicaService(tx, user)) ?? replica
+  return findHolder(tx, [replica, ...users].find((user) => findReplicaService(tx, user)) ?? replica)
 }
 
 /** Removes the one-off jobs that `rerun` has created, unless another restore in the same stack still needs them. */

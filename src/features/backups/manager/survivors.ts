@@ -8,6 +8,8 @@ import { getHostname, type LocalVolume } from '../../../model/objects.js'
 import type { View } from '../../../store/schema.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
+import { argv } from '../../../model/text/shell.js'
+import { findStandby } from './history.js'
 
 /**
  * Checks that data which counts as lost is really gone, before a restore replaces it with an older backup. It asks all
@@ -29,13 +31,33 @@ export async function mustBeLost(
     inspect,
     copies.map((volume) => ({ volume, nodes })),
   )
-  const [obstacle] = copies.flatMap(
-    (copy) => findObstacle(view, copy, responses.get(volumeKey(copy)) ?? []) ?? [],
-  )
+  const [obstacle] = copies.flatMap((copy) => {
+    const answers = responses.get(volumeKey(copy)) ?? []
+    return findObstacle(view, copy, answers) ?? findSurvivingStandby(view, replica, copy, answers) ?? []
+  })
   if (obstacle !== undefined)
     throw errorWithRemedies(
       'FailedPrecondition',
     )`the backup is from ${formatSecond(atMs)}, and ${obstacle.fact}: ${obstacle.remedy}${obstacle.goal}, or add ${option('replace')} to restore the backup anyway`
+}
+
+/** A standby that was not in sync does not take over by itself, but it usually has more rows than a backup. */
+function findSurvivingStandby(
+  view: View,
+  replica: string,
+  copy: LocalVolume,
+  responses: readonly SearchResponse[],
+) {
+  const standby = findStandby(view, replica)
+  const mirror = standby === undefined ? undefined : findReplicaCopy(view, standby, volumeKey(copy))
+  const response = responses.find(({ node }) => node.id === mirror?.nodeId)
+  if (response === undefined || response.facts?.hasFiles === false) return undefined
+  const command = argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) })
+  return {
+    fact: `the standby on ${getHostname(response.node)} may have newer rows`,
+    remedy: otherStep('give up the lost primary', command),
+    goal: ' to let it take over',
+  }
 }
 
 /**

@@ -29,6 +29,7 @@ import {
 } from '../../../model/backups/backups.js'
 import { removeWitnessCommand, wantsBucketWitness } from '../../../model/cluster/bucket-witness.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
+import { databaseRestoreFeature, requireFeature } from '../../../model/cluster/cluster-version.js'
 import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import {
@@ -54,6 +55,7 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { quoteCommand } from '../../../model/text/shell.js'
 import { restoredNamePattern } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
+import { findStandby } from './history.js'
 import {
   listBackupPlans,
   checkTakeOver,
@@ -191,12 +193,9 @@ export function planRestore(
 
   const used = names.flatMap((name) => findReplicaCopy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
   const replaced = as === '' ? names : []
-  // The standby would be ahead of the restored primary, and could take its place. A rebuilt swarm has lost both.
-  const serviceName = parseServiceName(replica)
-  if (as === '' && view.standbyPairs.get(serviceName) !== undefined && !used.some(isUnconfirmed))
-    throw errorWithRemedies(
-      'FailedPrecondition',
-    )`${serviceName} has a standby: deploy it without the label skep.standby first, or restore a copy with ${option('as')}`
+  // An older leader would let the standby take the place of the restored primary.
+  if (as === '' && view.standbyPairs.get(parseServiceName(replica)) !== undefined)
+    requireFeature(view, databaseRestoreFeature)
   const unsaved = replaced
     .map(parseVolumeName)
     .find((volume) => isLeftOut(findReplicaService(view, replica), replica, volume))
@@ -283,7 +282,10 @@ function checkWholeReplica(
     )`${need}, but ${volumeKey(intact)} has no backup: leave out ${option('node')}, or add ${option('as')}`
 }
 
-/** Finds another replica whose files the restore would replace, although it does not share them with `replica`. */
+/**
+ * Finds another replica whose files the restore would replace, although it does not share them with `replica`. Its own
+ * standby does not count, because that must copy the restored database anyway.
+ */
 function findOtherReplica(
   view: View,
   replica: string,
@@ -293,9 +295,9 @@ function findOtherReplica(
   return names.map(parseVolumeName).flatMap((volume) => {
     const sharers = findReplicaCopy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = findCopy(view, volume, node.id)?.users ?? []
-    return residents.filter(
-      (other) => !sharers.includes(other) && findReplicaService(view, other) !== undefined,
-    )
+    return residents
+      .filter((other) => !sharers.includes(other) && other !== findStandby(view, replica))
+      .filter((other) => findReplicaService(view, other) !== undefined)
   })[0]
 }
 
@@ -326,6 +328,13 @@ export function listFittingNodes(view: View, replica: string, names: readonly st
     )
 }
 
+/** Leaves out the node of a replica's standby, unless no other is left. */
+function spareStandby(view: View, replica: string, nodes: readonly Node[]): readonly Node[] {
+  const copies = view.localVolumes.by('replica', findStandby(view, replica))
+  const others = nodes.filter(({ id }) => !copies.some(({ nodeId }) => nodeId === id))
+  return others.length > 0 ? others : nodes
+}
+
 /**
  * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
  * with a directory above or below it, a node with the old host name, one with the stack's other data, and the node with
@@ -340,7 +349,7 @@ function chooseNode(
 ): Node {
   const own = view.nodes.get(used?.nodeId)
   if (own !== undefined && own.status.state !== 'down') return own
-  const all = listFittingNodes(view, replica, names).filter(acceptsTasks)
+  const all = spareStandby(view, replica, listFittingNodes(view, replica, names).filter(acceptsTasks))
   const failedOn = [
     ...Object.keys(view.backups.get(replica)?.unfitNodes ?? {}),
     ...(used ? listRestoreAttempts(view, used) : []).flatMap(({ state, to }) =>

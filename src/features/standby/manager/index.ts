@@ -4,10 +4,12 @@ import { forecastSwitch } from './drain.js'
 import { findStandbyProblems } from './problems.js'
 import { createPromotionLoop, findUnfinishedPromotions } from './promotion-loop.js'
 import { describePair } from './protection.js'
+import { admitRestore, createRestoreGuardLoop } from './restores.js'
 import { createStandbyLoop } from './standby-loop.js'
 
 export const standbyOnManager: ManagerPart = {
-  loops: (manager) => [createStandbyLoop(manager), createPromotionLoop(manager)],
+  loops: (manager) => [createStandbyLoop(manager), createPromotionLoop(manager), createRestoreGuardLoop],
+  admitRestore,
   admitService: admitStandby,
   updateWarnings: warnOfScaling,
   forecastDeparture: forecastSwitch,

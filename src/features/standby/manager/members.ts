@@ -1,7 +1,7 @@
 // Reads a pair's two replicas from the store.
 import { isDownOrRemoved } from '../../../manager/data/leases.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
-import type { PairSlot, StandbyPair, Task } from '../../../model/objects.js'
+import type { LocalVolume, PairSlot, StandbyPair, Task } from '../../../model/objects.js'
 import { hasStandby, otherSlot } from '../../../model/services/standby.js'
 import { isDead, isLive, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -32,8 +32,7 @@ export function readMembers(view: View, { id, primarySlot }: StandbyPair, report
 function readMember(view: View, name: string, slot: PairSlot, reportOf: ReportOf): PairMember {
   const task = findPairTask(view, name, slot)
   const copies = listPairCopies(view, name, slot)
-  // A move also locks the data, but the standby should take over meanwhile.
-  const isHeld = copies.some((copy) => isUnconfirmed(copy) || (copy.lock && copy.lock.kind !== 'move'))
+  const isHeld = copies.some((copy) => isUnconfirmed(copy) || isLockedBriefly(view, copy))
   const [address] = task?.networks.find(({ networkId }) => isOwnOverlay(view, networkId))?.addresses ?? []
   return {
     task: isHeld ? 'held' : describeTask(view, task),
@@ -41,6 +40,12 @@ function readMember(view: View, name: string, slot: PairSlot, reportOf: ReportOf
     report: reportOf(task?.id),
     address: address && withoutPrefix(address),
   }
+}
+
+/** A move also locks the data, but the standby should take over meanwhile. A lost node cannot undo a restore. */
+function isLockedBriefly(view: View, { lock, nodeId }: LocalVolume): boolean {
+  if (lock === undefined || lock.kind === 'move') return false
+  return lock.kind !== 'undo' || !isDownOrRemoved(view, nodeId)
 }
 
 function describeTask(view: View, task: Task | undefined): PairMember['task'] {

@@ -62,6 +62,8 @@ const transferLimits: TransferLimits = { maxConcurrent: 4, waitPerTransferMs: 0 
 export interface MoverContext extends SuccessorContext {
   readonly store: TimedView & { update(change: (tx: Tx) => void): Promise<void> }
   readonly fetchFiles?: FetchFiles | undefined
+  /** See `ManagerPart.admitRestore`. */
+  readonly admitRestore?: ((tx: Tx, move: VolumeMove) => void) | undefined
 }
 
 /**
@@ -354,7 +356,10 @@ export class MoveStep {
       const { setAside } = await this.#call(to, volumeCalls.install, args)
       if (setAside !== undefined) setAsideVolumes.push(setAside)
     }
-    await this.#write((tx) => completeMove(tx, this.#move, setAsideVolumes))
+    await this.#write((tx) => {
+      if (this.#move.restore !== undefined) this.#context.admitRestore?.(tx, this.#move)
+      completeMove(tx, this.#move, setAsideVolumes)
+    })
   }
 
   async #cleanUp(): Promise<void> {

@@ -1,13 +1,13 @@
 import { SwarmError } from '../../../model/errors.js'
 import type { View } from '../../../store/store.js'
 import type { LoopFactory } from '../../loop/loop.js'
-import { MoveStep, type FetchFiles, type MoverContext } from './move-step.js'
+import { MoveStep, type MoverContext } from './move-step.js'
 
 /** Control loop that moves volumes between nodes. A step of a move can take hours, so steps run in the background. */
 export function createVolumeMoverLoop(
   obstaclesOn: MoverContext['obstaclesOn'],
   getCallee: MoverContext['getCallee'],
-  fetchFiles?: FetchFiles,
+  restores: Pick<MoverContext, 'fetchFiles' | 'admitRestore'> = {},
 ): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
@@ -38,7 +38,7 @@ export function createVolumeMoverLoop(
       if (moves.failures(id) === 0) env.log.info({ move: id, volumes, state, err }, 'volume move: next step')
       const ageMs = env.monotonicMs() - (seenAtMs.get(id) ?? env.monotonicMs())
       try {
-        await new MoveStep({ env, store, obstaclesOn, getCallee, fetchFiles }, move, signal).run(ageMs)
+        await new MoveStep({ env, store, obstaclesOn, getCallee, ...restores }, move, signal).run(ageMs)
       } catch (error) {
         env.log.debug({ move: id, err: error }, 'volume move: step was interrupted')
         throw new SwarmError('Unavailable', 'the move shows why its step failed', { cause: error })

@@ -71,14 +71,17 @@ test('the list does not call the last dump of a stopped service ok', async (t) =
   assert.equal(await problem(), 'db.1 does not run, so no dump has its latest writes')
 })
 
-test('skep backup ls does not say that a former primary has no backup', async (t) => {
-  const { app, store } = await setUp(t)
+test('skep backup ls does not say ok for a volume that the last backup lacks', async (t) => {
+  const { app, store, task } = await setUp(t)
   await store.update((tx) => {
-    tx.create('backups', { id: 'db.1', repository: 'services/db', volumes: ['dumps'], scheduledAfterMs: 0 })
-    tx.create('standbyPairs', { id: 'db', epoch: 1, generation: 2, primarySlot: 2, sync: 'on' })
+    tx.create('tasks', newObject(task))
+    const job = { repository: 'services/db', scheduledAfterMs: 0, last: { atMs: 0, bytes: 1 } }
+    tx.create('backups', { ...job, id: 'db.1', volumes: ['former-dumps'] })
   })
   const run = routeCommandTo(t, app)
-  assert.match(await run('ls'), /^db\.1 .* now the standby$/m)
+  assert.match(await run('ls'), /^db\.1 .* no backup of dumps yet$/m)
+  await store.update((tx) => tx.update('backups', 'db.1', { volumes: ['dumps'] }))
+  assert.match(await run('ls'), /^db\.1 .* ok$/m)
 })
 
 test('skep backup history lists the runs of all backups, or those of one service', async (t) => {
