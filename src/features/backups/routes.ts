@@ -58,11 +58,11 @@ import {
   hasBackups,
   isRebuilding,
   listHeldData,
+  listUnsavedCopies,
   requireTarget,
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
-import { listUnsavedCopies } from './manager/unsaved.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'

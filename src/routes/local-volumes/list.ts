@@ -19,6 +19,7 @@ import { matchesStack, type StackFilter } from '../../model/volumes/stack-filter
 import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
 import { listBackups, findCopy, isUnknown, listTasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
+import { isInLastBackup } from '../../manager/data/last-backup.js'
 import { findActiveMove } from '../../manager/data/moves.js'
 import { createDataInspector, type InspectData } from '../../wire/calls/inspect-data.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../wire/calls/volume-calls.js'
@@ -147,20 +148,18 @@ function describeUse(view: View, volume: VolumeName, nodeId: string) {
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
   else if (removedUsers.length > 0 && removedUsers.length === users.length)
     status = `kept for the removed ${removedUsers.join(', ')}`
-  return { users, removedUsers, recorded, status, ...describeBackups(view, volume, copy?.users ?? []) }
+  return { users, removedUsers, recorded, status, ...describeBackups(view, copy) }
 }
 
-/**
- * Describes the last backup of a copy.
- * @param replicas the replicas that use the copy. An outdated copy has none, and so shows no backup: the backups hold
- * the files of another node.
- */
+/** An outdated copy has no users, and so shows no backup: the backups hold the files of another node. */
 function describeBackups(
   view: View,
-  { source }: VolumeName,
-  replicas: readonly string[],
+  copy: LocalVolume | undefined,
 ): Pick<Row, 'lastBackupAt' | 'hasBackupFailed'> {
-  const { last } = listBackups(view, source).find(({ id }) => replicas.includes(id)) ?? {}
+  if (copy === undefined) return {}
+  const replicas = copy.users
+  const jobs = listBackups(view, copy.source).filter(({ id }) => replicas.includes(id))
+  const { last } = jobs.find((job) => isInLastBackup(view, job, copy)) ?? {}
   const hasFailed = replicas.some((replica) => view.backups.get(replica)?.failure !== undefined)
   return {
     ...(last && { lastBackupAt: formatSecond(last.snapshot?.atMs ?? last.atMs) }),

@@ -18,6 +18,7 @@ import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { parseVolumeName, type VolumeName } from '../../../src/model/volumes/local-volumes.js'
 import type { BackupList } from '../../../src/routes/schema/backups.js'
 import type { Tx } from '../../../src/store/store.js'
+import { volumeCalls } from '../../../src/wire/calls/volume-calls.js'
 import type { Callee } from '../../../src/wire/rpc/index.js'
 import { aCluster, aNode, newObject } from '../../lib/fakes/builders.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -177,7 +178,8 @@ export class SavedDatabase {
     if (name === backupCalls.save.name || name === backupCalls.savePaused.name)
       return this.#save(nodeId, request)
     if (name === backupCalls.publish.name) return this.#publish(request)
-    if (name === 'inspect-data') return this.#inspect(nodeId, request)
+    if (name === volumeCalls.list.name) return []
+    if (name === volumeCalls.inspect.name) return this.#inspect(nodeId, request)
     return { id: 'ffffffff', bytes: 1, doneBytes: 0, totalBytes: 0 }
   }
 

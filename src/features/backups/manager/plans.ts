@@ -2,7 +2,6 @@
 // saves a replica's data, saves the swarm's state, or checks a restic repository. A "copy" (`LocalVolume`) is the
 // record of one volume or host path on one node.
 
-import { Type } from 'typebox'
 import { groupBy } from '../../../env/group-by.js'
 import {
   awaitsCatalogue,
@@ -14,6 +13,8 @@ import {
   isScaledAway,
   findReplicaService,
 } from '../../../manager/data/copies.js'
+import { isInLastBackup } from '../../../manager/data/last-backup.js'
+import { formatSubject } from '../../../model/backups/backup-subject.js'
 import { getReplicaVersion, findDeclaringSpec } from '../../../manager/data/mounts.js'
 import {
   isLeftOut,
@@ -52,7 +53,6 @@ import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 import { noBoundary, skipFailing } from '../../../env/error-boundary.js'
 import { getSafeBackupRules, listDatabaseMounts } from './live-databases.js'
 import { findHolder } from './history.js'
-import { Shape } from '../../../model/validation/shape.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -96,22 +96,7 @@ export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
  * has replaced.
  */
 export function getBackupSubject({ copies, rules }: DataPlan): string {
-  const directories = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
-  return JSON.stringify([rules.mode === 'live', directories])
-}
-
-const subjectShape = new Shape(Type.Tuple([Type.Boolean(), Type.Array(Type.String())]))
-
-/** Returns the marker ID that each volume or path has in a subject. It is empty for a directory without a marker. */
-export function parseBackupSubject(subject: string): ReadonlyMap<string, string> | undefined {
-  const [, directories] = subjectShape.parse(subject) ?? []
-  if (directories === undefined) return undefined
-  const markers = new Map<string, string>()
-  for (const directory of directories) {
-    const space = directory.lastIndexOf(' ')
-    markers.set(directory.slice(0, space), directory.slice(space + 1))
-  }
-  return markers
+  return formatSubject(rules.mode === 'live', copies)
 }
 
 /** The local data that one replica, such as `db.1`, has written and still mounts. */
@@ -220,6 +205,13 @@ function dataPlan(view: View, { replica: id, service, copies: all }: ReplicaData
 export function findDataPlan(view: View, replica: string): DataPlan | undefined {
   const data = listReplicaData(view, skipFailing).find((data) => data.replica === replica)
   return data && dataPlan(view, data)
+}
+
+/** Lists the data that a plan saves, but that its last backup lacks. Empty if it has made none. */
+export function listUnsavedCopies(view: View, plan: BackupPlan): readonly LocalVolume[] {
+  const job = view.backups.get(plan.id)
+  if (plan.kind !== 'data' || job?.last === undefined) return []
+  return plan.copies.filter((copy) => !isInLastBackup(view, job, copy))
 }
 
 /** Lists a replica's tasks that should run, including one that has no node yet. */

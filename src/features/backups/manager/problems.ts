@@ -35,9 +35,9 @@ import {
   listBackupPlans,
   isRebuilding,
   listHeldData,
+  listUnsavedCopies,
   type BackupPlan,
 } from './plans.js'
-import { listUnsavedCopies } from './unsaved.js'
 import { getReplicaVersion, isUnrecorded } from '../../../manager/data/mounts.js'
 import { findAnonymousDatabase } from '../../../manager/data/anonymous-databases.js'
 import { mountByNameCommand } from '../../../manager/data/waits.js'
