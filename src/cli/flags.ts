@@ -42,6 +42,13 @@ export function changeFilesOption() {
   ).default(false)
 }
 
+export function changeVariableOption() {
+  return new Option(
+    '--change-variable <NAME>',
+    'Let a variable lose its value, or get another than the stored one',
+  ).argParser(collectRepeated)
+}
+
 /** The flag with which a user accepts that a service stops using its data. */
 export function leaveDataOption() {
   return new Option(

@@ -56,11 +56,15 @@ export function getTarget(): Target {
 
 /** Returns a client for the daemon of this command. */
 export function connect(): DaemonClient {
-  const { endpoint, context, variables } = getTarget()
-  const knowsSwarm = context !== undefined || Boolean(variables['DOCKER_HOST']) || hasSkepd(variables)
   const advice =
     'To reach a swarm, name its Docker context with --context, or set one up with `skep host add`'
-  return new DaemonClient(endpoint, knowsSwarm ? undefined : advice)
+  return new DaemonClient(getTarget().endpoint, knowsSwarm() ? undefined : advice)
+}
+
+/** Whether the user has named a swarm, or this machine runs skepd. */
+export function knowsSwarm(): boolean {
+  const { context, variables } = getTarget()
+  return context !== undefined || Boolean(variables['DOCKER_HOST']) || hasSkepd(variables)
 }
 
 /** If a command has `--host`, adds `--context`, and chooses the command's daemon before it runs. */
@@ -123,7 +127,8 @@ export function tryUseTarget(args: readonly string[]): boolean {
 export const printSwarmName = (name: string): void => console.error(`Swarm: ${name}`)
 
 /** The read-only commands, by their last word. All other commands print which swarm they act on. */
-const readers = /^(audit|crashes|doctor|explain|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
+const readers =
+  /^(audit|config|crashes|doctor|explain|export|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
 
 function onlyReads(name: string, { acknowledge, rm }: OptionValues, args: readonly string[]): boolean {
   if (name === 'status') return acknowledge === undefined

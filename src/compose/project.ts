@@ -1,4 +1,5 @@
 import type { StackSource } from '../model/objects.js'
+import type { ServiceVariables, StoredVariable } from '../model/stacks/variables.js'
 import type { ComposeModel, Environment } from './keys/types.js'
 import type { Positions } from './positions.js'
 
@@ -15,6 +16,7 @@ export interface Project {
   readonly positions: Positions
   /** The variables that were available for interpolation, including those from `.env`. */
   readonly environment: Environment
+  readonly variables: ProjectVariables
   readonly warnings: readonly string[]
   /** The services left out of `model` because none of their profiles is active. */
   readonly inactive: ComposeModel['services']
@@ -26,19 +28,24 @@ export interface Project {
 export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' | 'envFiles' | 'profiles'> {
   /** All words that occur in the Compose files. A variable whose name is not among them is not used by those files. */
   readonly words: ReadonlySet<string>
-  readonly variables: ProjectVariables
-  /** The stack's stored variables that no local value overrides. */
-  readonly stored: readonly string[]
-  /** A sentence for each stored variable that the files use, and that has another value on this machine. */
-  readonly overrides: readonly string[]
+  /** The path of `.env`, if the stack's stored variables take its place. */
+  readonly ignoredFile?: string | undefined
+  /** The variables that the services use, and that have another value in that file. */
+  readonly ignored: readonly string[]
 }
 
-/** The names of the variables that a project's files use. */
+export type UsedVariables = Omit<ServiceVariables, 'serviceName'>
+
+/** The variables that a project's services use. */
 export interface ProjectVariables {
-  /** Those that are neither unset nor empty. */
-  readonly filled: readonly string[]
-  /** Returns those that a service needs, and that are unset and have no default. */
-  readonly listUnset: (key: string) => readonly string[]
+  /** The stack's stored variables, as the swarm has sent them. */
+  readonly stored: readonly StoredVariable[]
+  /** Their values in this project, in which references may have led to other variables. */
+  readonly storedTexts: readonly string[]
+  /** Returns those of a service, and then those of each `pre_start` hook that has env files of its own. */
+  readonly describe: (key: string) => readonly (UsedVariables | undefined)[]
+  /** @throws {ComposeError} if an unset variable cuts a value of the service, or empties an argument. */
+  readonly checkUnset: (key: string) => void
 }
 
 /** Returns a file's content, or undefined if it does not exist. @throws {DirectoryError} for a directory. */

@@ -10,12 +10,14 @@ import { fromVariables } from './from-variables.js'
 import { interpolate, type Lookup } from './interpolate.js'
 import { preStartKeys } from './keys/hooks.js'
 import { rewriteLayer, applyRules, type Layer } from './layer.js'
-import type { ComposeModel, Environment } from './keys/types.js'
+import type { ComposeModel } from './keys/types.js'
 import { ComposeError, Positions } from './positions.js'
-import type { Project } from './project.js'
+import type { Project, ProjectVariables } from './project.js'
 import { checkReferences, withoutUnused } from './references.js'
 import { checkProject } from './schema.js'
 import { checkServiceCount, countPortRanges, ProjectSize } from './size.js'
+import { findStoredVariables } from './stored-variables.js'
+import type { StoredVariable } from '../model/stacks/variables.js'
 import {
   asMapping,
   isList,
@@ -25,9 +27,11 @@ import {
   asText,
   without,
   type Mapping,
+  type Path,
   type Rewrite,
   type Value,
 } from './tree.js'
+import { VariableUses } from './variable-uses.js'
 
 /** Far more levels than the schema has. It bounds the recursion into `x-` extensions, which may nest freely. */
 const maxDepth = limits.modelDepth.max
@@ -36,22 +40,24 @@ const maxDepth = limits.modelDepth.max
  * Reads the output of `docker compose config --format json` as the project `stack`. Short forms work too.
  * @throws {ComposeError} with the path of a value that is invalid, or that needs the user's files or variables.
  */
-export function readResolved(json: Value, stack: string, variables: Environment = {}): Project {
+export function readResolved(json: Value, stack: string, stored: readonly StoredVariable[] = []): Project {
   if (!isMapping(json))
     throw new ComposeError(
       "the body must be a JSON object, as 'docker compose config --format json' prints it",
     )
   const positions = new Positions()
   const sent = Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null))
-  const lookup: Lookup = (name) => ownValue(variables, name)
-  const written = applyRules(rewriteLayer({ tree: sent, positions, resets: [] }, fillIn(lookup)), asWritten)
+  const byName = findStoredVariables(stored)
+  const uses = new VariableUses()
+  const lookupAt = (path: Path) => uses.observe((name) => byName.get(name), path)
+  const written = applyRules(rewriteLayer({ tree: sent, positions, resets: [] }, fillIn(lookupAt)), asWritten)
   checkServiceCount(written)
   checkProject(written)
   countPortRanges(written, new ProjectSize())
   if (sent['services'] === undefined)
     throw new ComposeError('is required', ['services'], undefined, 'missing')
   const warnings: string[] = []
-  const { tree } = [userMachineRules, renaming(written, stack, warnings), fromVariables(lookup)].reduce(
+  const { tree } = [userMachineRules, renaming(written, stack, warnings), fromVariables(lookupAt)].reduce(
     applyRules,
     toLongForms(written),
   )
@@ -66,7 +72,15 @@ export function readResolved(json: Value, stack: string, variables: Environment 
   checkReferences(complete, Object.fromEntries(optional), positions)
   const model = withoutUnused(complete)
   checkSources(model)
-  return { model, directory: '/', positions, environment: {}, warnings, inactive: {} }
+  const variables: ProjectVariables = {
+    stored,
+    storedTexts: stored.map(({ value }) => value),
+    describe: (key) => [{ groups: uses.describe(key, model.services[key]), absentEnvFiles: [] }],
+    checkUnset(key) {
+      for (const { refusal } of uses.list(key, model.services[key]).values()) if (refusal) throw refusal
+    },
+  }
+  return { model, directory: '/', positions, environment: {}, variables, warnings, inactive: {} }
 }
 
 /**
@@ -74,7 +88,7 @@ export function readResolved(json: Value, stack: string, variables: Environment 
  * is a valid Compose file.
  */
 const fillIn =
-  (lookup: Lookup): Rewrite =>
+  (lookupAt: (path: Path) => Lookup): Rewrite =>
   (value, path) => {
     if (path.length > maxDepth)
       throw new ComposeError(
@@ -84,7 +98,7 @@ const fillIn =
     if (isMapping(value))
       return Object.fromEntries(Object.entries(value).map(([key, item]) => [key.replaceAll('$$', '$'), item]))
     if (typeof value !== 'string') return value
-    return interpolate(value, lookup, (name, use) => {
+    return interpolate(value, lookupAt(path), (name, use) => {
       // A bare name may be a part of a password.
       const variable = use === 'bare' ? 'a variable' : `the variable ${name}`
       refuse(

@@ -2,7 +2,7 @@
 // CLI for `skep deploy`, and on a manager for a project that is sent to the API.
 import { relative } from 'node:path'
 import { readNodeInfo } from '../client/ssh-endpoint.js'
-import type { StackCopyTerms, UnsetVariables } from '../model/objects.js'
+import type { StackCopyTerms } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { namesContainers, resolveContainers } from '../compose/containers.js'
 import { toStack, type Stack } from '../compose/stack/stack.js'
@@ -13,6 +13,7 @@ import type { PortOwners } from '../compose/stack/report.js'
 import { call } from '../routes/call.js'
 import { fetchKnownServices, type KnownServices, type UserFiles } from './bind-facts.js'
 import type { ImageUser, ManagerImages } from './manager-images.js'
+import { withLiteralStoredValues, type DescribedVariables } from './variables.js'
 import type { Wording } from './wording.js'
 
 /** The inputs that the caller of `prepareStack` provides. */
@@ -39,7 +40,7 @@ export interface Preparation extends ImageUser {
     readonly recreated?: readonly string[]
     /** Set if the stack becomes a copy after these steps. */
     readonly asCopy?: StackCopyTerms
-    readonly unsetVariables?: readonly UnsetVariables[]
+    readonly variables?: DescribedVariables['fields']
   }
   /**
    * True if the user has the `deploy` role. Such a "deployer" may use neither the files nor the engine of a manager.
@@ -82,7 +83,7 @@ export interface DeployContext extends Preparation {
  */
 export async function readContext(preparation: Preparation): Promise<DeployContext> {
   const { api, files, warn } = preparation
-  const project = await withoutContainerNames(preparation)
+  const project = withLiteralStoredValues(await withoutContainerNames(preparation))
   const { unused, ...written } = toStack(project, files.readFile, await portOwners(preparation))
   const [known, swarm] = await Promise.all([
     fetchKnownServices(api, project, written.services),

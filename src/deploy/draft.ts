@@ -87,7 +87,7 @@ export function applyEdit(
 /** Returns the stack that the swarm receives for a draft. */
 export function buildStack(
   { services, secrets, configs, dataNodes, originals }: StackDraft,
-  { written, current, options: { unsetVariables = [] }, project: { model, inactive } }: DeployContext,
+  { written, current, options: { variables }, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
   const all = [...written.services, ...current]
   const ordered = services.map((spec) =>
@@ -108,7 +108,7 @@ export function buildStack(
     configs,
     dataNodes,
     ...(originals && { originals }),
-    ...(unsetVariables.length > 0 && { unsetVariables }),
+    ...variables,
     composeServices: services.map(toComposeService),
     services: ordered.map(withLocalDataLabels),
   }

@@ -1,4 +1,5 @@
 import type { Stack } from '../compose/stack/stack.js'
+import { hideValues, isUnmistakable } from '../model/text/hide-values.js'
 import { readContext, type Preparation } from './context.js'
 import { buildStack, applyEdit, createFirstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
@@ -35,8 +36,11 @@ const steps: readonly DeployStep[] = [
 export async function prepareStack(
   preparation: Preparation,
 ): Promise<{ readonly stack: Omit<Stack, 'unused'>; readonly draft: StackDraft }> {
-  const context = await readContext(preparation)
+  const values = preparation.project.variables.storedTexts.filter(isUnmistakable)
+  const hide = (text: string) => hideValues(text, values)
+  const context = await readContext({ ...preparation, warn: (text) => preparation.warn(hide(text)) })
   let draft = createFirstDraft(context)
   for (const step of steps) draft = applyEdit(draft, (await step(draft, context)) ?? {})
-  return { stack: buildStack(draft, context), draft }
+  const notes = draft.notes.map((note) => ({ ...note, text: hide(note.text) }))
+  return { stack: buildStack(draft, context), draft: { ...draft, notes, warnings: draft.warnings.map(hide) } }
 }

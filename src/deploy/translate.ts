@@ -19,6 +19,7 @@ import type { UserFiles } from './bind-facts.js'
 import type { Preparation } from './context.js'
 import { ManagerImages, type ImageUser } from './manager-images.js'
 import { prepareStack } from './prepare.js'
+import { describeVariables } from './variables.js'
 import type { Wording } from './wording.js'
 import { decodeText } from '../model/text/decode.js'
 
@@ -61,11 +62,13 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
   }
   const warnings = [...project.warnings]
   const paths = objectPaths(project.model)
+  const keys = Object.keys(project.model.services)
+  const { fields: variables } = await describeVariables(api, project, keys, job.options.changeVariable)
   const { stack, draft } = await prepareStack({
     ...user,
     api,
     project,
-    options: { ...job.options, withRegistryAuth: true },
+    options: { ...job.options, variables, withRegistryAuth: true },
     isDeployer,
     images: isDeployer
       ? deployerImages((image) => ask({ image, login: findLogin(image) }))

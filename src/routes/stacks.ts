@@ -35,6 +35,8 @@ import { streamLogs } from './services/logs.js'
 import { listNamedChanges, type PlannedRelease } from './services/named-changes.js'
 import { checkPortsAreFree } from './taken-ports.js'
 import { checkPortsAreReachable, reachWarning } from './networks/reach.js'
+import { listHiddenValues } from '../manager/policy/hidden-values.js'
+import { hideValues } from '../model/text/hide-values.js'
 import { printable } from '../model/text/printable.js'
 import { argv, quoteCommand } from '../model/text/shell.js'
 import { serve, type RequestOf } from './serve.js'
@@ -190,6 +192,7 @@ async function plan(context: RouteContext, request: StackRequest, buildWantedSta
   const release = { services: stack.services, message: messageText(draft.message) }
   const shown = changes.map((change) => describeChange(view, change, release))
   const networkWarning = reachWarning(view)
+  const { elsewhere: values } = listHiddenValues(view, request.params.id)
   return {
     basis,
     changes: shown,
@@ -198,7 +201,7 @@ async function plan(context: RouteContext, request: StackRequest, buildWantedSta
       ...(draft.notesOn?.(shown) ?? []),
       ...listVolumeNotes(view, stack.services, stack.dataNodes ?? []),
       ...notes,
-    ],
+    ].map((text) => hideValues(text, values)),
     unplaced,
     warnings: networkWarning === undefined ? [...warnings] : [...warnings, networkWarning],
   }
@@ -383,6 +386,8 @@ function fillInDefaults(body: StackBody): StackSpec {
     ...(body.originals && { originals: body.originals }),
     untouched: body.untouched ?? [],
     sources: body.sources ?? [],
+    ...(body.variables && { variables: body.variables }),
+    ...(body.changeVariable && { changeVariable: body.changeVariable }),
     ...(body.unsetVariables && { unsetVariables: body.unsetVariables }),
   }
 }

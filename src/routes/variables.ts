@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { stackNotFound } from '../manager/control/lookup.js'
-import { listVariables } from '../manager/policy/variables.js'
+import { listExpandedVariables } from '../manager/policy/stored-values.js'
 import { formatTime } from '../model/text/time.js'
 import { sendJson } from './http/response.js'
 import { variableOperations } from './schema/variables.js'
@@ -11,12 +11,14 @@ export function registerVariableRoute(app: FastifyInstance): void {
   serve(app, variableOperations.list, async ({ access, params }, reply) => {
     const { view } = await access.manager()
     if (access.restriction?.seesVariables(params.id) === false) throw stackNotFound(params.id)
-    const variables = listVariables(view, params.id).map(({ name, value, stack, updatedAtMs }) => ({
-      name,
-      ...(access.role !== 'view' && { value }),
-      stackName: stack,
-      updatedAt: formatTime(updatedAtMs),
-    }))
+    const variables = listExpandedVariables(view, params.id).map(
+      ({ name, value, template, stack, updatedAtMs }) => ({
+        name,
+        ...(access.role !== 'view' && { value, template }),
+        stackName: stack,
+        updatedAt: formatTime(updatedAtMs),
+      }),
+    )
     return sendJson(reply, { variables })
   })
 }

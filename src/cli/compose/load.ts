@@ -21,26 +21,22 @@ import {
 } from '../../compose/tree.js'
 import { limits } from '../../model/limits.js'
 import { parseDocuments } from './document.js'
-import {
-  countingLookup,
-  createLookup,
-  describeUnset,
-  listStandardEnvFiles,
-  readEnvFiles,
-  reportUnset,
-} from './env-file.js'
+import { countingLookup, describeUnset, listStandardEnvFiles, readVariables } from './env-file.js'
 import { extendServices } from './extends.js'
 import { interpolate, type Lookup, type Use } from '../../compose/interpolate.js'
 import { mergeLayers, type MergeContext } from './layers.js'
 import { absolutePaths, defaultPaths } from './paths.js'
 import type { ProjectReader } from './reader.js'
-import type { VariableUses } from './variable-uses.js'
+import { toOutline, type Outline } from './outline.js'
+import { refuseUnset, type UnsetUse } from './unset-variables.js'
+import { toEntry, type FindVariable, type VariableUses } from '../../compose/variable-uses.js'
+import { getOrInsert } from '../../env/maps.js'
 
 /** The context in which the files of one project are loaded. */
 export interface LoadContext {
   readonly reader: ProjectReader
   /** Finds the variables that are available for interpolation. */
-  readonly lookup: Lookup
+  readonly find: FindVariable
   /** The base directory for relative paths. */
   readonly directory: string
   /** The chain of files that include the current one, outermost first. It is used to detect cycles. */
@@ -48,6 +44,9 @@ export interface LoadContext {
   /** Gets the refusal of each command with a shell operator. It applies only if an active service keeps that command. */
   readonly cutCommands: Map<string, ComposeError>
   readonly uses: VariableUses
+  /** Gets the values that an unset variable spoils, by their entry. They matter only to the services that get them. */
+  readonly spoiled: Map<string, UnsetUse[]>
+  readonly outline: Outline | undefined
   readonly warn: (text: string) => void
 }
 
@@ -55,7 +54,7 @@ const forMerging = ({ reader, warn }: LoadContext): MergeContext => ({ size: rea
 
 /** Reads and merges Compose files. Later files override earlier ones. Resolves all `include` and `extends` keys. */
 export function loadFiles(files: readonly string[], context: LoadContext): Layer {
-  const { reader, lookup, directory } = context
+  const { directory } = context
   const merging = forMerging(context)
   const layers = files.flatMap((file) =>
     loadDocuments(file, context).map((layer) =>
@@ -70,26 +69,53 @@ export function loadFiles(files: readonly string[], context: LoadContext): Layer
   const merged = mergeLayers(layers, merging, checkProject)
   checkServiceCount(merged)
   const withPaths = applyRules(merged, defaultPaths(directory))
-  return applyRules(withPaths, fromVariables(countingLookup(context.uses.observe(lookup), reader.size)))
+  return applyRules(
+    withPaths,
+    fromVariables((path) => lookupAt(path, context)),
+  )
+}
+
+function lookupAt(path: Path, { uses, find, reader }: LoadContext): Lookup {
+  return countingLookup(uses.observe(find, path), reader.size)
+}
+
+/** Fills in the variables of one value, and reports the unset ones. */
+function fillIn(
+  written: string,
+  path: Path,
+  file: string,
+  { positions }: Layer,
+  context: LoadContext,
+): string {
+  if (!written.includes('$')) return written
+  const missing = new Map<string, { readonly name: string; readonly use: Use }>()
+  const result = interpolate(written, lookupAt(path, context), (name, use) =>
+    missing.set(`${use} ${name}`, { name, use }),
+  )
+  for (const { name, use } of missing.values()) {
+    const unset = { path, positions, written, result, name, use }
+    if (refuseUnset(unset) !== undefined) {
+      getOrInsert(context.spoiled, toEntry(path), () => []).push(unset)
+      break
+    }
+    if (use !== 'guarded') context.warn(describeUnset(name, file))
+  }
+  return result
 }
 
 /** Returns a layer for each YAML document of a file: interpolated, validated, in long syntax and with absolute paths. */
 function loadDocuments(file: string, context: LoadContext): readonly Layer[] {
-  const { reader, directory, cutCommands, uses, warn } = context
+  const { reader, directory, cutCommands, uses, outline, warn } = context
   const text = reader.text(file)
   if (text === undefined) throw new ComposeError(`cannot find ${file}`)
-  const lookup = countingLookup(uses.observe(context.lookup), reader.size)
-  const reportAt = (path: Path) => (name: string, use: Use) => {
-    uses.noteUnset(name, path)
-    if (use !== 'guarded') warn(describeUnset(name, file))
-  }
   const documents = parseDocuments(file, text, reader.size, warn)
   reader.countDocuments(Math.max(documents.length, 1), file)
 
-  return documents.map((written) => {
-    checkServiceCount(written)
+  return documents.map((whole) => {
+    checkServiceCount(whole)
+    const written = outline === undefined ? whole : toOutline(whole, outline)
     const layer = rewriteLayer(written, (value, path) =>
-      typeof value === 'string' ? interpolate(value, lookup, reportAt(path)) : value,
+      typeof value === 'string' ? fillIn(value, path, file, written, context) : value,
     )
     checkFile(layer)
     countPortRanges(layer, reader.size)
@@ -97,7 +123,7 @@ function loadDocuments(file: string, context: LoadContext): readonly Layer[] {
     const long = toLongForms(layer)
     uses.noteExtends(long)
     for (const cut of findCutCommands(long)) cutCommands.set(cut.command, refuseCutCommand(cut, written))
-    return applyRules(long, absolutePaths(directory, context.lookup('HOME')))
+    return applyRules(long, absolutePaths(directory, context.find('HOME')?.value))
   })
 }
 
@@ -124,7 +150,7 @@ function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
 }
 
 function loadIncludedProject(item: Value, file: string, context: LoadContext): Layer {
-  const { directory, reader, uses, warn } = context
+  const { directory, reader, warn } = context
   const settings = isMapping(item) ? item : { path: item }
   const resolvePaths = (key: string) => asTexts(settings[key]).map((path) => posix.resolve(directory, path))
 
@@ -138,14 +164,13 @@ function loadIncludedProject(item: Value, file: string, context: LoadContext): L
   const namedEnvFiles = resolvePaths('env_file')
   const envFiles =
     namedEnvFiles.length > 0 ? namedEnvFiles : listStandardEnvFiles(projectDirectory, reader.readFile)
-  const own = createLookup(
-    readEnvFiles(envFiles, uses.observe(context.lookup), reader, (unset) => {
-      reportUnset(unset, warn)
-      uses.noteUnsetInEnvFile(unset)
-    }),
-  )
-  const lookup: Lookup = (name) => context.lookup(name) ?? own(name)
-  const project = loadFiles(files, { ...context, directory: projectDirectory, lookup, including })
+  const own = readVariables(envFiles, (name) => context.find(name)?.value, reader, warn)
+  if (own.brokenLine !== undefined && context.outline === undefined) throw own.brokenLine
+  const find: FindVariable = (name) => {
+    const outer = context.find(name)
+    return outer?.value === undefined ? (own.variables.get(name) ?? outer) : outer
+  }
+  const project = loadFiles(files, { ...context, directory: projectDirectory, find, including })
   // The including file merges and checks all of it again.
   if (including.length > 1) reader.size.addValue(project.tree)
   return project

@@ -3,13 +3,9 @@ import type { Environment } from '../../compose/keys/types.js'
 import { standardNames, type ReadFile } from '../../compose/project.js'
 import { readIfThere } from '../files.js'
 import { projectFlags } from './flags.js'
-import {
-  createLookup,
-  listStandardEnvFiles,
-  readEnvFiles,
-  type EnvScope,
-  type UnsetVariable,
-} from './env-file.js'
+import { createLookup, listStandardEnvFiles, parseEnvFiles, type EnvScope } from './env-file.js'
+import type { Outline } from './outline.js'
+import type { StoredVariable } from '../../model/stacks/variables.js'
 import { ProjectReader } from './reader.js'
 import { ComposeError } from '../../compose/positions.js'
 
@@ -25,7 +21,7 @@ export class NoComposeFile extends ComposeError {}
 /** The user's flags and environment. Relative paths are resolved against `workingDirectory`. */
 export type ComposeInvocation = ProjectFiles & { readonly workingDirectory: string }
 
-export type ProjectFiles = Omit<ProjectSource, 'name' | 'profiles' | 'stored'>
+export type ProjectFiles = Omit<ProjectSource, 'name' | 'profiles' | 'stored' | 'outline'>
 
 /**
  * Finds a project's files as Docker Compose does: first from the flags, then from `COMPOSE_FILE`, then by their default
@@ -49,10 +45,8 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
 
   // `COMPOSE_FILE` in this directory's `.env` may point to another directory. `loadProject` then reads the `.env` there
   // too.
-  const unset: UnsetVariable[] = []
-  const environment = projectEnvironment(start, { ...invocation, envFiles }, (variable) =>
-    unset.push(variable),
-  )
+  const firstEnvFiles = chooseEnvFiles(start, { ...invocation, envFiles })
+  const environment = projectEnvironment(start, { ...invocation, envFiles })
   const filesFromEnv = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
   const named = filesFromFlags.length > 0 ? filesFromFlags : filesFromEnv.map(toAbsolute)
   for (const file of named) {
@@ -60,7 +54,16 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   }
 
   const files = named.length > 0 ? named : findStandardFiles(start, readFile)
-  return { files, namesFiles: named.length > 0, envFiles, environment, unset, readFile, directory }
+  return {
+    files,
+    namesFiles: named.length > 0,
+    envFiles,
+    environment,
+    shell: outer,
+    firstEnvFiles,
+    readFile,
+    directory,
+  }
 }
 
 /**
@@ -84,18 +87,29 @@ export function locateHere(variables: Environment = {}): ProjectSource {
   return { ...source, profiles, ...(name !== undefined && { name }) }
 }
 
-/** Loads the variables from the env files, by default `.env` in `directory`. Those of the shell take precedence. */
+/**
+ * Loads the variables that choose the project from the env files, by default `.env` in `directory`. Those of the shell
+ * take precedence. It skips invalid lines, so that they block no command such as `skep stop`.
+ * @param needed further variables whose lines must be valid.
+ */
 export function projectEnvironment(
   directory: string,
   source: ProjectFiles,
-  onUnset?: EnvScope['onUnset'],
+  needed: readonly string[] = [],
 ): Environment {
   const { environment, readFile } = source
-  const files = chooseEnvFiles(directory, source)
-  return {
-    ...readEnvFiles(files, createLookup(environment), new ProjectReader(readFile), onUnset),
-    ...environment,
+  const reader = new ProjectReader(readFile)
+  const scope: EnvScope = {
+    lookup: createLookup(environment),
+    variables: new Map(),
+    size: reader.size,
+    onUnset: () => undefined,
+    onInvalid(error, _key, line) {
+      if (['COMPOSE_', ...needed].some((name) => line.includes(name))) throw error
+    },
   }
+  parseEnvFiles(chooseEnvFiles(directory, source), reader, scope)
+  return { ...Object.fromEntries(scope.variables), ...environment }
 }
 
 export function chooseEnvFiles(directory: string, { envFiles, environment, readFile }: ProjectFiles) {
@@ -148,13 +162,15 @@ export interface ProjectSource {
   readonly profiles: readonly string[]
   /** The keys of the services that the command names. Their profiles are active too. */
   readonly named?: readonly string[]
+  /** The variables of the shell, and those of `firstEnvFiles`. */
   readonly environment: Environment
-  /** The stack's name, and its stored variables. `environment` and the env files take precedence. */
-  readonly stored?: { readonly stack: string; readonly values: Environment }
-  /**
-   * The unset variables of the env files in `environment`. Only `loadProject` reports them, so that a command such as
-   * `skep logs` still finds the project's name.
-   */
-  readonly unset?: readonly UnsetVariable[]
+  /** Default: `environment`. */
+  readonly shell?: Environment
+  /** The env files that were read to find the Compose files. */
+  readonly firstEnvFiles?: readonly string[]
+  /** The stack's name, and its stored variables. */
+  readonly stored?: { readonly stack: string; readonly variables: readonly StoredVariable[] }
+  /** Set if the command needs only a part of the project. */
+  readonly outline?: Outline | undefined
   readonly readFile: ReadFile
 }

@@ -2,7 +2,6 @@
 // loader (`load.ts`), which would slow down their start.
 import { posix } from 'node:path'
 import type { Layer } from '../../compose/layer.js'
-import type { Environment } from '../../compose/keys/types.js'
 import { withLocation } from '../../compose/positions.js'
 import { ProjectSize } from '../../compose/size.js'
 import { asText } from '../../compose/tree.js'
@@ -19,7 +18,7 @@ export const getProjectDirectory = ({ directory, files }: ProjectFiles) =>
 export function resolveProjectName(source: ProjectFiles): string {
   const directory = getProjectDirectory(source)
   const variables = projectEnvironment(directory, source)
-  return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
+  return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source) || posix.basename(directory))
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, '')
     .replace(/^[_-]+/, '')
@@ -41,13 +40,14 @@ export function parseLayers(
  * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
  * because other values can refer to it through interpolation.
  */
-function writtenName(source: ProjectFiles, environment: Environment): string | undefined {
+function writtenName(source: ProjectFiles): string | undefined {
   const { tree, positions } =
     parseLayers((text) => /\bname\b/.test(text), source).findLast((layer) => asText(layer.tree['name'])) ?? {}
-  return (
-    positions &&
-    withLocation(['name'], positions, () =>
-      interpolate(asText(tree?.['name']) ?? '', countingLookup(createLookup(environment), new ProjectSize())),
-    )
-  )
+  if (positions === undefined) return undefined
+  const written = asText(tree?.['name']) ?? ''
+  const needed = [...written.matchAll(/\$\{?(\w+)/g)].map(([, name = '']) => name)
+  const environment =
+    needed.length === 0 ? {} : projectEnvironment(getProjectDirectory(source), source, needed)
+  const lookup = countingLookup(createLookup(environment), new ProjectSize())
+  return withLocation(['name'], positions, () => interpolate(written, lookup))
 }

@@ -1,19 +1,11 @@
-import type { StackCopyTerms } from '../../model/objects.js'
-import { posix } from 'node:path'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { ownValue } from '../../env/own.js'
+import type { StackCopyTerms } from '../../model/objects.js'
 import { findCutCommands } from '../../compose/commands.js'
 import { completeModel } from '../../compose/complete.js'
-import type { Project, ProjectInputs } from '../../compose/project.js'
-import {
-  createLookup,
-  parseEnvFile,
-  parseRawEnvFile,
-  readEnvFiles,
-  reportUnset,
-  type EnvScope,
-} from './env-file.js'
-import type { Lookup } from '../../compose/interpolate.js'
+import type { Project, ProjectInputs, ProjectVariables } from '../../compose/project.js'
+import { toVariable, VariableUses, type FindVariable } from '../../compose/variable-uses.js'
+import { createLookup, readVariables } from './env-file.js'
 import { loadFiles, type LoadContext } from './load.js'
 import {
   chooseEnvFiles,
@@ -23,15 +15,17 @@ import {
   type ProjectFiles,
   type ProjectSource,
 } from './locate.js'
-import { editServices } from './select.js'
+import { editServices, selectServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/keys/types.js'
 import { ComposeError, withLocation, type Positions } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
 import { getValueAt, type Value } from '../../compose/tree.js'
 import { getProjectDirectory, parseLayers, resolveProjectName } from './project-name.js'
 import { ProjectReader } from './reader.js'
-import { fetchValues } from './stored-variables.js'
-import { VariableUses } from './variable-uses.js'
+import { readServiceFiles, type ServiceWithFiles } from './service-files.js'
+import { fetchStored } from './stored-variables.js'
+import { isStillUsed, refuseUnset } from './unset-variables.js'
+import { readEnvironment, type ProjectEnvironment } from './variables.js'
 
 /**
  * Reads a project as Docker Compose does.
@@ -41,19 +35,22 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const { files, readFile } = source
   const warnings = new Set<string>()
   const warn = (text: string) => void warnings.add(text)
-  const onUnset: EnvScope['onUnset'] = (variable) => reportUnset(variable, warn)
-  source.unset?.forEach(onUnset)
   const directory = getProjectDirectory(source)
-  const stored = source.stored?.values ?? {}
-  const variables = { ...stored, ...projectEnvironment(directory, source, onUnset) }
+  const known = readEnvironment(source, warn)
   const name = source.stored?.stack ?? source.name ?? resolveProjectName(source)
+  const variables: Environment = Object.fromEntries(
+    [...known.variables].flatMap(([key, { value }]) => (value === undefined ? [] : [[key, value]])),
+  )
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
+  const projectName = toVariable(name, 'shell')
+  const find: FindVariable = (key) =>
+    key === 'COMPOSE_PROJECT_NAME' ? projectName : known.variables.get(key)
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const profilesFromEnv = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((profile) => profile.trim())
   const chosenProfiles = source.profiles.length > 0 ? source.profiles : profilesFromEnv
 
-  const context = startLoading(source, environment, warn)
-  const { reader, cutCommands, uses } = context
+  const context = startLoading(source, find, warn)
+  const { reader, cutCommands } = context
   const { tree, positions } = loadFiles(files, context)
   // Collects every word of the files, to tell later which variables of an env file the project may use.
   const words = new Set<string>()
@@ -66,14 +63,13 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
     profiles.push(...(ownValue(complete.services, key)?.profiles ?? []))
   }
 
-  const dotEnv: StoredEnvFile = { path: posix.join(directory, '.env'), stored, overridden: new Set() }
-  const active = new Map<string, ServiceModel>()
+  const active = new Map<string, ServiceWithFiles>()
   const inactive = new Map<string, ServiceModel>()
   for (const [key, service] of Object.entries(complete.services)) {
     if (hasProfile(service, profiles)) {
       const path = ['services', key, 'env_file']
       const loaded = withLocation(path, positions, () =>
-        readServiceFiles(key, service, context, positions, dotEnv),
+        readServiceFiles(key, service, context, positions, known),
       )
       active.set(key, loaded)
     } else {
@@ -84,26 +80,21 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
     const refusal = cutCommands.get(command)
     if (refusal !== undefined && active.has(path[1] ?? '')) throw refusal
   }
-  const model = { ...complete, services: Object.fromEntries(active) }
+  const services = Object.fromEntries([...active].map(([key, { service }]) => [key, service]))
+  const model = { ...complete, services }
   checkReferences(model, complete.services, positions)
+  const named = (source.named ?? []).filter((key) => active.has(key))
+  const selected = selectServices(model, named, true)
+  for (const key of selected) checkValues(key, active.get(key), context)
 
   const hasExplicitName = source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name']
-  const envFiles = chooseEnvFiles(directory, source).map((path) => {
-    const fileVariables = readEnvFiles(
-      [path],
-      uses.observe(createLookup(variables)),
-      new ProjectReader(readFile),
-      (unset) => uses.noteUnsetInEnvFile(unset),
-    )
-    return { path, variables: Object.keys(fileVariables).filter((name) => words.has(name)) }
-  })
-  const isOverridden = (key: string) => variables[key] !== stored[key]
-  const overrides = Object.keys(stored)
-    .filter((key) => (uses.has(key) && isOverridden(key)) || dotEnv.overridden.has(key))
-    .map(
-      (key) =>
-        `${key} from ${process.env[key] === variables[key] ? 'your shell' : 'your env file'} overrides the stored value`,
-    )
+  const envFiles = chooseEnvFiles(directory, source)
+    .filter((path) => path !== known.ignoredFile)
+    .map((path) => {
+      const read = readVariables([path], createLookup(variables), new ProjectReader(readFile), () => {})
+      return { path, variables: [...read.variables.keys()].filter((key) => words.has(key)) }
+    })
+  const used = describeUses(source, known, active, context, positions)
   const namesFiles = source.namesFiles ?? true
   return {
     model: withoutUnused(model),
@@ -113,10 +104,10 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
       envFiles,
       profiles: chosenProfiles.filter(Boolean),
       words,
-      variables: uses.summarize(model),
-      stored: Object.keys(stored).filter((key) => !isOverridden(key)),
-      overrides,
+      ignoredFile: known.ignoredFile,
+      ignored: listIgnored(known, used, selected),
     },
+    variables: used,
     directory,
     isNamedAfterDirectory: !hasExplicitName,
     positions,
@@ -126,14 +117,70 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   }
 }
 
+/** @throws {ComposeError} if the service uses a value that an env file has spoiled. */
+function checkValues(key: string, loaded: ServiceWithFiles | undefined, { uses }: LoadContext): void {
+  const named = uses.list(key, loaded?.service).values()
+  for (const used of [...named, loaded?.passed, ...(loaded?.passedToHooks ?? [])]) {
+    if (used?.refusal !== undefined) throw used.refusal
+  }
+}
+
+function describeUses(
+  source: ProjectSource,
+  { stored }: ProjectEnvironment,
+  active: ReadonlyMap<string, ServiceWithFiles>,
+  { uses, spoiled }: LoadContext,
+  positions: Positions,
+): ProjectVariables {
+  return {
+    stored: source.stored?.variables ?? [],
+    storedTexts: [...stored.values()].map(({ value = '' }) => value),
+    describe(key) {
+      const { service, passed, passedToHooks = [] } = active.get(key) ?? {}
+      const groups = [...uses.describe(key, service), ...(passed?.groups ?? [])]
+      const ofHooks = passedToHooks.map(
+        (hook) => hook && { groups: hook.groups, absentEnvFiles: hook.absentEnvFiles },
+      )
+      return [{ groups, absentEnvFiles: passed?.absentEnvFiles ?? [] }, ...ofHooks]
+    },
+    checkUnset(key) {
+      const { service = {} } = active.get(key) ?? {}
+      const candidates = uses.listEntries(key, service).flatMap((entry) => spoiled.get(entry) ?? [])
+      const unset = candidates.find((candidate) => isStillUsed(candidate, key, service, positions))
+      const refusal = unset && refuseUnset(unset)
+      if (refusal !== undefined) throw refusal
+    },
+  }
+}
+
+/** Names the variables of these services that would have another value if `.env` were read. */
+function listIgnored(
+  { ignored, variables }: ProjectEnvironment,
+  used: ProjectVariables,
+  keys: readonly string[],
+): readonly string[] {
+  if (ignored.size === 0) return []
+  const groups = keys.flatMap(used.describe).flatMap((service) => service?.groups ?? [])
+  const names = groups
+    .filter(({ origin }) => origin === 'store' || origin === 'ignored')
+    .flatMap((group) => group.names)
+  const differs = (name: string) =>
+    variables.get(name)?.origin !== 'shell' &&
+    ignored.has(name) &&
+    ignored.get(name)?.value !== variables.get(name)?.value
+  return [...new Set([...names, 'COMPOSE_PROFILES'])].filter(differs).sort()
+}
+
 function startLoading(
-  source: ProjectFiles,
-  environment: Environment,
+  source: ProjectFiles & Pick<ProjectSource, 'outline'>,
+  find: FindVariable,
   warn: LoadContext['warn'],
 ): LoadContext {
   return {
     reader: new ProjectReader(source.readFile),
-    lookup: createLookup(environment),
+    find,
+    outline: source.outline,
+    spoiled: new Map(),
     directory: getProjectDirectory(source),
     including: [],
     cutCommands: new Map(),
@@ -144,18 +191,18 @@ function startLoading(
 
 /**
  * Loads the project that the command's flags and working directory select, and prints its warnings.
- * @param api the swarm that stores the stack's variables. Without it, only those of this machine count.
+ * @param api the swarm that stores the stack's variables.
  * @param named the keys of the services that the command names. Their profiles become active.
  * @param asCopy set if the stack is going to be a copy. That decides which variables it inherits.
  * @throws {ComposeError} with the file, line and key of the mistake, or `NoComposeFile`.
  */
 export async function readProject(
-  api: DaemonClient | undefined,
+  api: DaemonClient,
   named: readonly string[] = [],
   asCopy?: StackCopyTerms,
 ): Promise<Project> {
   const source = { ...locateHere(), named }
-  const project = loadProject(api === undefined ? source : await withStoredVariables(api, source, asCopy))
+  const project = loadProject(await withStoredVariables(api, source, asCopy))
   for (const warning of project.warnings) console.error(`! ${warning}`)
   return project
 }
@@ -168,8 +215,8 @@ export async function withStoredVariables(
   const stack = source.name ?? resolveProjectName(source)
   // A project without a usable name is refused later.
   if (stack === '') return source
-  const values = await fetchValues(api, stack, asCopy)
-  return { ...source, stored: { stack, values } }
+  const variables = await fetchStored(api, stack, asCopy)
+  return { ...source, stored: { stack, variables } }
 }
 
 export const removesOrphans = ({ environment }: Project) => isTrue(environment['COMPOSE_REMOVE_ORPHANS'])
@@ -191,10 +238,14 @@ export function findDeclaration(
 ): Value | undefined {
   try {
     const variables = projectEnvironment(getProjectDirectory(source), source)
-    const environment = { ...variables, COMPOSE_PROJECT_NAME: resolveProjectName(source) }
+    const environment: Environment = { ...variables, COMPOSE_PROJECT_NAME: resolveProjectName(source) }
     const { tree } = loadFiles(
       source.files,
-      startLoading(source, environment, () => {}),
+      startLoading(
+        source,
+        (name) => toVariable(ownValue(environment, name), 'shell'),
+        () => {},
+      ),
     )
     return getValueAt(tree, [section, key])
   } catch (error) {
@@ -208,78 +259,4 @@ export function findDeclaration(
 /** Whether the selected profiles enable the service. A service without profiles is always enabled. */
 function hasProfile({ profiles = [] }: ServiceModel, chosen: readonly string[]): boolean {
   return profiles.length === 0 || chosen.includes('*') || profiles.some((profile) => chosen.includes(profile))
-}
-
-/** The stored variables take the place of the project's `.env`, also where a service names that as its `env_file`. */
-interface StoredEnvFile {
-  readonly path: string
-  readonly stored: Environment
-  /** Gets the stored variables to which the file on this machine gives another value. */
-  readonly overridden: Set<string>
-}
-
-/**
- * Loads the `env_file` and `label_file` of a service and its hooks. Their own `environment` and `labels` take precedence.
- * @throws {Error} if a required file is missing.
- */
-function readServiceFiles(
-  key: string,
-  service: ServiceModel,
-  context: LoadContext,
-  positions: Positions,
-  dotEnv: StoredEnvFile,
-): ServiceModel {
-  const { reader, uses, warn } = context
-  const lookUpInProject = uses.observe(context.lookup)
-  const noteUnset = (name: string) => uses.noteUnset(name, ['services', key])
-  const { env_file: envFiles = [], label_file: labelFiles = [], ...others } = service
-  const { environment: ownVariables = {}, labels: ownLabels = {} } = service
-  const readRequired = (path: string): string => {
-    const text = reader.text(path)
-    if (text === undefined) throw new Error(`cannot find ${path}`)
-    return text
-  }
-  const startScope = (lookup: Lookup): EnvScope => ({
-    lookup,
-    variables: new Map(),
-    size: reader.size,
-    onUnset(variable) {
-      reportUnset(variable, warn)
-      noteUnset(variable.name)
-    },
-    onSkipped: noteUnset,
-  })
-
-  const readVariables = (files: typeof envFiles, written: typeof ownVariables) => {
-    const lookUpWritten = createLookup(written)
-    const scope = startScope((name) => lookUpInProject(name) ?? lookUpWritten(name))
-    for (const { path, format, required } of files) {
-      const stored = path === dotEnv.path ? Object.entries(dotEnv.stored) : []
-      for (const [name, value] of stored) scope.variables.set(name, value)
-      if ((!required || stored.length > 0) && reader.text(path) === undefined) continue
-      const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
-      parse(path, readRequired(path), scope)
-      for (const [name, value] of stored) if (scope.variables.get(name) !== value) dotEnv.overridden.add(name)
-    }
-    return { ...Object.fromEntries(scope.variables), ...written }
-  }
-  const environment = readVariables(envFiles, ownVariables)
-
-  // Behaviour: compose-go 2.18 loader/normalize.go, which merges a hook over its service before it reads any file.
-  const hooks = service.pre_start?.map(({ env_file: hookFiles, ...hook }, index) => {
-    if (hookFiles === undefined) return hook
-    const read = () => readVariables([...envFiles, ...hookFiles], { ...ownVariables, ...hook.environment })
-    const path = ['services', key, 'pre_start', String(index), 'env_file']
-    return { ...hook, environment: withLocation(path, positions, read) }
-  })
-
-  const labels = startScope(() => undefined)
-  for (const path of labelFiles) parseEnvFile(path, readRequired(path), labels)
-
-  return {
-    ...others,
-    environment,
-    labels: { ...Object.fromEntries(labels.variables), ...ownLabels },
-    ...(hooks && { pre_start: hooks }),
-  }
 }

@@ -1,5 +1,6 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
-import type { Environment } from '../../compose/keys/types.js'
+import { expandStoredVariables } from '../../compose/stored-variables.js'
+import type { StoredVariable } from '../../model/stacks/variables.js'
 import { orIfOlder } from '../../deploy/older-swarm.js'
 import type { StackCopyTerms } from '../../model/objects.js'
 import { call, type Api } from '../../routes/call.js'
@@ -20,14 +21,21 @@ async function fetchCopyVariables(api: DaemonClient, stack: string, { original, 
   return [...inherited, ...own]
 }
 
-/** Returns the stored values that a deployment of the stack reads. */
-export async function fetchValues(
+/** Returns the stored variables that a deployment of the stack reads. A viewer gets none. */
+export async function fetchStored(
   api: DaemonClient,
   stack: string,
   asCopy?: StackCopyTerms,
-): Promise<Environment> {
+): Promise<readonly StoredVariable[]> {
   const variables = await (asCopy ? fetchCopyVariables(api, stack, asCopy) : fetchVariables(api, stack))
-  return Object.fromEntries(
-    variables.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value]])),
-  )
+  const byName = new Map<string, StoredVariable>()
+  for (const { name, value, template } of variables) {
+    if (value !== undefined) byName.set(name, { name, value, template })
+  }
+  // A copy's own variable may be part of one that it inherits.
+  const expansions = expandStoredVariables([...byName.values()])
+  return [...byName.values()].map((variable) => ({
+    ...variable,
+    value: expansions.get(variable.name)?.value ?? '',
+  }))
 }

@@ -216,12 +216,12 @@ function suggestCommand(
   return `${step}:\n${commandIndent}${commandLine(command)}`
 }
 
-function describeCheckout({ directory, inputs }: Project): Checkout {
+function describeCheckout({ directory, inputs, variables }: Project): Checkout {
   if (inputs === undefined) throw new TypeError('the project was not loaded from files')
   const repository = findRepository(directory)
   const files = inputs.files.map((path) => (path === join(process.cwd(), '-') ? standardInput : path))
   // A stored variable replaces an env file just as one of the shell does.
-  const shellVariables = [...Object.keys(process.env), ...inputs.stored]
+  const shellVariables = [...Object.keys(process.env), ...variables.stored.map(({ name }) => name)]
   return { ...inputs, files, directory, repository, createdAtMs: readCreationTimeMs, shellVariables }
 }
 

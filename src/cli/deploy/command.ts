@@ -9,6 +9,7 @@ import { readProject, removesOrphans } from '../compose/project.js'
 import {
   buildOnOption,
   changeFilesOption,
+  changeVariableOption,
   formatOption,
   hostOption,
   leaveDataOption,
@@ -48,6 +49,7 @@ export function buildDeployCommand(name: string) {
     .option('--remove-orphans', 'Remove services and networks that the file no longer has', false)
     .addOption(leaveDataOption())
     .addOption(changeFilesOption())
+    .addOption(changeVariableOption())
     .option(
       '--with-registry-auth',
       'Send your registry logins to the nodes, so that they can pull the images',

@@ -4,7 +4,7 @@ import { standardNames, type ProjectInputs } from '../../compose/project.js'
 import type { StackSource } from '../../model/objects.js'
 
 /** The project that this command has loaded, with some facts about the user's machine. */
-export interface Checkout extends Omit<ProjectInputs, 'variables' | 'stored' | 'overrides'> {
+export interface Checkout extends Omit<ProjectInputs, 'ignored'> {
   readonly directory: string
   /** The top directory of the Git repository that contains `directory`. */
   readonly repository: string | undefined
@@ -83,6 +83,8 @@ function compareEnvFiles(
   const replacedByShell = []
   for (const [index, file] of source.envFiles.entries()) {
     const path = localPaths[index] ?? file.path
+    // The swarm checks that the stored variables lack nothing.
+    if (path === here.ignoredFile) continue
     const usedVariables = file.variables.filter((name) => here.words.has(name))
     const isNeeded = usedVariables.some((name) => !here.shellVariables.includes(name))
     if (isNeeded || given.includes(path)) envFiles.push(path)

@@ -8,6 +8,7 @@ import type { UserFiles } from '../../deploy/bind-facts.js'
 import { errorText } from '../../model/errors.js'
 import { ManagerImages, type BuiltImage } from '../../deploy/manager-images.js'
 import { prepareStack } from '../../deploy/prepare.js'
+import { describeVariables } from '../../deploy/variables.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import { call } from '../../routes/call.js'
 import { fetchCaller } from '../../deploy/caller.js'
@@ -33,7 +34,6 @@ import { withNodePlatform } from './node-platform.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
-import { describeVariables } from './variables.js'
 import { flagWording } from './wording.js'
 import { readGitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
@@ -61,6 +61,8 @@ export interface DeployOptions extends ApplyOptions {
   readonly yes?: boolean
   /** Lets the command leave out files and profiles that the stack was deployed with. */
   readonly changeFiles?: boolean
+  /** The variables that may lose their values, or get others than the stored ones. */
+  readonly changeVariable?: readonly string[]
   /** As in Compose, reuses a built image until the user builds or pulls another. */
   readonly keepsImages?: boolean
 }
@@ -103,7 +105,7 @@ export async function deploy(
   const [{ isDeployer, images, user, environment }, source, variables] = await Promise.all([
     getBuildEngine(api, options.buildOn),
     mustKeepSources(api, loaded, { ...options, selected, isWhole }),
-    describeVariables(api, loaded, selected),
+    describeVariables(api, loaded, selected, options.changeVariable),
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
   const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
@@ -123,7 +125,7 @@ export async function deploy(
         leaveData,
         selected,
         recreated,
-        unsetVariables: variables.unset,
+        variables: variables.fields,
         pull: options.pull === 'always',
         storesLater: apply === undefined,
       },
@@ -137,9 +139,9 @@ export async function deploy(
     const isSelected = ({ serviceName }: ServiceNote) => stack.untouched?.includes(serviceName) !== true
     // Do not prompt without a terminal, because Compose does not prompt either. The plan still shows its warning.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
-    const warnings = [...(loaded.inputs?.overrides ?? []), ...draft.warnings]
+    const warnings = [...describeIgnored(loaded), ...draft.warnings]
     const applyOptions = { ...options, ...draft, warnings, asks, notes: draft.notes.filter(isSelected) }
-    const sources = [{ ...source, ...variables.recorded }]
+    const sources = [{ ...source, ...(variables.filled && { variables: variables.filled }) }]
     const calls = specCalls(api, name, { ...stack, sources }, applyOptions, await message)
     const code =
       apply === undefined
@@ -154,6 +156,14 @@ export async function deploy(
     // Image cleanup treats a tagged image as the user's own. So a build that was not deployed must lose its tag.
     if (!isDeployed) await builder?.restoreTags()
   }
+}
+
+function describeIgnored({ model, inputs }: Project): readonly string[] {
+  const names = inputs?.ignored.join(', ') ?? ''
+  if (names === '') return []
+  return [
+    `${model.name} stores its variables, so your .env does not count for ${names}. To change one, use 'skep env set'`,
+  ]
 }
 
 /**

@@ -15,6 +15,7 @@ import { call, type Api } from '../../routes/call.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
+import type { Outline } from '../compose/outline.js'
 import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
 import {
   asService,
@@ -28,7 +29,7 @@ import { removeImages } from '../project/images.js'
 import { formatTable } from '../table.js'
 import { formatEffectLines } from '../deploy/text.js'
 import { sortDependentsFirst } from './order.js'
-import { loadActiveProject, orphansOption, select, withPreStartJobs } from './select.js'
+import { loadActiveProject, loadOutline, orphansOption, select, withPreStartJobs } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { watchStopHooks } from './stop-hooks.js'
@@ -74,8 +75,8 @@ terminal, only a full name needs --yes.`,
   .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes }) => {
     const api = connect()
     let loading: Promise<Project | undefined> | undefined
-    const load = () => (loading ??= loadProjectOf(names))
-    const model = rmi ? (await load())?.model : undefined
+    const load = () => (loading ??= loadProjectOf(names, volumes ? 'volumes' : 'services'))
+    const model = rmi && areInComposeFile(names) ? (await loadActiveProject(names))?.model : undefined
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
     const selected = await select(api, names, { removeOrphans, find: findEvenIfRemoved, load })
@@ -115,7 +116,7 @@ export const rmCommand = new Command('rm')
       .map(({ name }) => asService(name))
     const subjects = await withPreStartJobs(api, selected)
     const chosen = volumes
-      ? await findComposeVolumes(api, await loadProjectOf(names), names, subjects, 'anonymous')
+      ? await findComposeVolumes(api, await loadProjectOf(names, 'services'), names, subjects, 'anonymous')
       : undefined
     const consent = (question: string) => !force && confirm(question, '--force')
     if (chosen === undefined) await remove(api, subjects, { dryRun, consent, volumes })
@@ -126,8 +127,8 @@ const areInComposeFile = (names: readonly string[]) =>
   names.every((name) => findLocalDeclaration('services', name) !== undefined)
 
 /** Loads this directory's project, unless a name is not one of its services. */
-const loadProjectOf = async (names: readonly string[]) =>
-  areInComposeFile(names) ? loadActiveProject(names) : undefined
+const loadProjectOf = async (names: readonly string[], outline: Outline) =>
+  areInComposeFile(names) ? loadOutline(outline, names) : undefined
 
 async function remove(
   api: DaemonClient,

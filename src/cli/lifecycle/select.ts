@@ -9,6 +9,7 @@ import { preStartHashLabel } from '../../model/stacks/container-names.js'
 import { preStartLabel } from '../../model/stacks/pre-start.js'
 import type { Api } from '../../routes/call.js'
 import { locateHere, NoComposeFile } from '../compose/locate.js'
+import type { Outline } from '../compose/outline.js'
 import { ComposeError } from '../../compose/positions.js'
 import { connect } from '../target.js'
 import { loadProject, removesOrphans, withStoredVariables } from '../compose/project.js'
@@ -32,13 +33,13 @@ export const orphansOption = () =>
 export async function select(
   api: Api,
   names: readonly string[],
-  { removeOrphans = false, find = findSubject, load = () => loadActiveProject() } = {},
+  { removeOrphans = false, find = findSubject, load = () => loadOutline('services') } = {},
 ): Promise<readonly StackOrService[]> {
   if (names.length === 0) return selectProject(api, removeOrphans, load)
   const named = await Promise.all(names.map((name) => find(api, name).catch(skipUndeployed)))
   const subjects = named.flat()
 
-  const project = removeOrphans ? await loadActiveProject() : undefined
+  const project = removeOrphans ? await loadOutline('services') : undefined
   if (project !== undefined) {
     const deployed = await listDeployedServices(api, project)
     subjects.push(...deployed.filter(({ role }) => role === 'orphan'))
@@ -117,9 +118,10 @@ async function selectProject(
 export async function loadActiveProject(
   named: readonly string[] = [],
   override?: object,
+  outline?: Outline,
 ): Promise<Project | undefined> {
   try {
-    const source = await withStoredVariables(connect(), { ...locateHere(), named })
+    const source = await withStoredVariables(connect(), { ...locateHere(), named, outline })
     if (override === undefined) return loadProject(source)
 
     const file = '/the command line'
@@ -133,4 +135,9 @@ export async function loadActiveProject(
     if (!(cause instanceof ComposeError)) throw cause
     throw new Error(`${errorText(cause)}. A full name needs no Compose file: see 'skep ps'`, { cause })
   }
+}
+
+/** Like `loadActiveProject`, but reads only what a stop or a removal needs. */
+export function loadOutline(outline: Outline, named: readonly string[] = []): Promise<Project | undefined> {
+  return loadActiveProject(named, undefined, outline)
 }

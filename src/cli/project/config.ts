@@ -1,18 +1,22 @@
 import { writeFileSync } from 'node:fs'
 import { Command } from 'commander'
 import type { ComposeModel } from '../../compose/keys/types.js'
+import { ComposeError } from '../../compose/positions.js'
 import { withoutUnused } from '../../compose/references.js'
+import { errorText } from '../../model/errors.js'
 import { builtImageName } from '../compose/builds/builds.js'
 import { yamlText } from '../compose/document.js'
-import { readProject } from '../compose/project.js'
+import { locateHere, type ProjectSource } from '../compose/locate.js'
+import { loadProject, withStoredVariables } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
-import { choiceOption } from '../flags.js'
+import { choiceOption, hostOption } from '../flags.js'
 import { printUnwrapped } from '../output.js'
+import { connect, knowsSwarm } from '../target.js'
 
 export const configCommand = new Command('config')
   .summary('Print a Compose project as Skep reads it')
   .description(
-    'Merges the files, fills in the variables, and prints the result. It needs no swarm, and so lacks the stored variables.',
+    'Merges the files, fills in the variables, and prints the result. It needs a swarm only for the stored variables.',
   )
   .argument('[SERVICE...]')
   .option('-q, --quiet', 'Only check the files', false)
@@ -24,8 +28,10 @@ export const configCommand = new Command('config')
   .option('--networks', 'Only list the networks')
   .option('--profiles', 'Only list the profiles')
   .option('--environment', 'Only list the variables')
+  .addOption(hostOption())
   .action(async (named, flags) => {
-    const { model: whole, inactive, environment } = await readProject(undefined, named)
+    const { model: whole, inactive, environment, variables, warnings } = loadProject(await locate(named))
+    for (const warning of warnings) console.error(`! ${warning}`)
     const keys = selectServices(whole, named, true)
     const services = Object.entries(whole.services).filter(([key]) => keys.includes(key))
     const model = withoutUnused({ ...whole, services: Object.fromEntries(services) })
@@ -45,11 +51,25 @@ export const configCommand = new Command('config')
       return
     }
 
+    for (const key of keys) variables.checkUnset(key)
     if (flags.quiet) return
     const text = formatComposeFile(model, flags.format)
     if (flags.output === undefined) printUnwrapped(text)
     else writeFileSync(flags.output, text)
   })
+
+/** Finds the project, with its stored variables if a swarm answers. Users also check their files without one. */
+async function locate(named: readonly string[]): Promise<ProjectSource> {
+  const source = { ...locateHere(), named }
+  if (!knowsSwarm()) return source
+  try {
+    return await withStoredVariables(connect(), source)
+  } catch (error) {
+    if (error instanceof ComposeError) throw error
+    console.error(`! this lacks the stored variables, if the stack has any: ${errorText(error)}`)
+    return source
+  }
+}
 
 /** Prints a model as a Compose file. Like Compose, it omits the value of a secret that comes from a variable. */
 function formatComposeFile(model: ComposeModel, format: 'yaml' | 'json'): string {

@@ -9,6 +9,7 @@ import { parseVolume } from '../../compose/volumes.js'
 import { ownValue } from '../../env/own.js'
 import {
   changeFilesOption,
+  changeVariableOption,
   choiceOption,
   containerCommand,
   formatOption,
@@ -55,6 +56,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
   .option('--with-registry-auth', 'Send your registry logins to the nodes', false)
   .option('-y, --yes', 'Do not ask if this checkout is older than the release', false)
   .addOption(changeFilesOption())
+  .addOption(changeVariableOption())
   .option('-d, --detach', 'Only print the name of the job, which stays until you remove it', false)
   .option('--replace', "Stop a cron job's run that is in progress", false)
   .addOption(hostOption())

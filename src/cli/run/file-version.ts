@@ -26,7 +26,10 @@ import { startDeadline } from '../deploy/timeout.js'
 import { describeImage } from './one-off.js'
 import { listNamedServices } from '../names/index.js'
 
-type Options = Pick<DeployOptions, 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'> & {
+type Options = Pick<
+  DeployOptions,
+  'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles' | 'changeVariable'
+> & {
   readonly yes: boolean
   /** The mounts of `--volume`, as `SERVICE:PATH`. They replace the service's data at those paths. */
   readonly replaced: readonly string[]

@@ -13,6 +13,7 @@ import type { PortOwners } from './report.js'
 import { toServiceSpec } from './service.js'
 import { formatLimit, limits } from '../../model/limits.js'
 import { checkDeploymentSize } from '../size.js'
+import type { VariableReport } from '../../model/stacks/variables.js'
 import type { StackOriginals } from '../../model/stacks/original-files.js'
 
 /** The objects of a stack. It omits `external` objects, which already exist. */
@@ -26,6 +27,8 @@ export interface Stack {
   readonly composeServices?: readonly ComposeService[]
   /** The Compose files and profiles that the stack was deployed from. */
   readonly sources?: readonly StackSource[]
+  readonly variables?: VariableReport
+  readonly changeVariable?: readonly string[]
   readonly unsetVariables?: readonly UnsetVariables[]
   /** For some mounts, the node that has or must get their data. */
   readonly dataNodes?: readonly DataNode[]

@@ -13,6 +13,7 @@ import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { ReadTable } from '../../store/table.js'
 import type { SwarmEvent } from '../events/event.js'
+import { withoutStoredValues } from '../policy/hidden-values.js'
 import { listDeployedSpecs } from '../releases/deployed.js'
 import { mapSpecs } from '../../model/services/releases.js'
 
@@ -91,9 +92,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
   const isOwn = (object: Parameters<typeof getStackName>[0]) => visibility.includes(getStackName(object))
   const isUsable = (kind: GrantKind) => (object: Pick<Config, 'spec'>) =>
     isOwn(object) || isGranted(view, user, kind, object.spec.Name)
+  const redactSpec = (spec: WithName<ServiceSpec>) => redactService(withoutStoredValues(view, spec))
   const withSpec = <T extends { readonly spec: WithName<ServiceSpec> }>(object: T) => ({
     ...object,
-    spec: redactService(object.spec),
+    spec: redactSpec(object.spec),
   })
   return {
     clusters: table(
@@ -177,7 +179,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     standbyPairs: where(view.standbyPairs, ({ id }) =>
       view.services.by('name', id.toLowerCase()).some(isOwn),
     ),
-    services: where(view.services, isOwn, (service) => mapSpecs(service, redactService)),
+    services: where(view.services, isOwn, (service) => mapSpecs(service, redactSpec)),
     revisions: where(view.revisions, isOwn, withSpec),
     removedServices: where(view.removedServices, isOwn, withSpec),
     removedStacks: where(view.removedStacks, ({ id }) => visibility.includes(id)),
@@ -195,22 +197,20 @@ export const restrictedView = memoize((user: User, view: View): View => {
     deployments: where(
       view.deployments,
       ({ stack }) => visibility.includes(stack),
-      ({ model: _model, ...deployment }) => ({
+      ({ model: _model, storedValues: _values, ...deployment }) => ({
         ...deployment,
-        services: listDeployedSpecs(deployment).map(redactService),
+        services: listDeployedSpecs(deployment).map(redactSpec),
       }),
     ),
     tasks: where(
       view.tasks,
       ({ serviceAnnotations }) => visibility.includes(serviceAnnotations.labels[stackLabel]),
-      (task) => ({
-        ...task,
-        spec: redactTask(task.spec),
-        serviceAnnotations: {
-          ...task.serviceAnnotations,
-          labels: redactLabels(task.serviceAnnotations.labels),
-        },
-      }),
+      (task) => {
+        const { name: Name, labels: Labels } = task.serviceAnnotations
+        const shown = redactSpec({ Name, Labels, TaskTemplate: task.spec })
+        const serviceAnnotations = { ...task.serviceAnnotations, labels: shown.Labels ?? {} }
+        return { ...task, spec: shown.TaskTemplate ?? {}, serviceAnnotations }
+      },
     ),
     crashes: where(view.crashes, ({ serviceId }) => {
       const service = view.services.get(serviceId)

@@ -31,6 +31,7 @@ import type {
 import type { AuditEntry } from '../../store/audit.js'
 import type { ServiceEffect } from '../../model/stacks/effects.js'
 import type { CopyChoice } from '../data/choices.js'
+import type { VariableReport } from '../../model/stacks/variables.js'
 import type { StackOriginals } from '../../model/stacks/original-files.js'
 
 /** The objects of a stack. Its services refer to its configs, secrets and networks by name. */
@@ -42,6 +43,10 @@ export interface StackSpec {
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
   readonly sources?: readonly StackSource[]
+  readonly variables?: VariableReport
+  /** The variables that may lose or change their values. */
+  readonly changeVariable?: readonly string[]
+  /** From a client that sends no `variables`. */
   readonly unsetVariables?: readonly UnsetVariables[]
   readonly dataNodes?: readonly DataNode[]
   readonly originals?: StackOriginals
@@ -562,6 +567,8 @@ export interface Control {
   changeVariables(args: {
     readonly stack: string
     readonly set: Readonly<Record<string, string>>
+    /** The names in `set` whose values refer to other variables. */
+    readonly templates?: readonly string[]
     readonly remove: readonly string[]
   }): Promise<void>
 

@@ -190,6 +190,7 @@ interface Deployed {
   readonly nonce: string
   readonly model: string | undefined
   readonly sources: readonly StackSource[]
+  readonly variables: Pick<Deployment, 'serviceVariables' | 'storedValues'>
   readonly author: string | undefined
   readonly message: string | undefined
   readonly lastGood: number | undefined
@@ -211,7 +212,19 @@ interface Deployed {
 export function beginDeployment(
   tx: Tx,
   stack: string,
-  { nonce, model, sources, author, message, lastGood, restores, listed, dropped, resumed }: Deployed,
+  {
+    nonce,
+    model,
+    sources,
+    variables,
+    author,
+    message,
+    lastGood,
+    restores,
+    listed,
+    dropped,
+    resumed,
+  }: Deployed,
 ): void {
   const allResumed = [...new Set([...resumed, ...listResumedServices(tx, stack, lastGood)])]
   const pruned = listDeferredRemovals(tx, dropped)
@@ -265,6 +278,8 @@ export function beginDeployment(
     earlier: earlier.slice(-deploymentLimit),
     ...(model && { model }),
     ...(sources.length > 0 && { sources: mergeSources(entry, sources) }),
+    // A record exists only from cluster version 4 on.
+    ...((variables.serviceVariables?.length || entry.serviceVariables) && variables),
     ...(message && entry.message === undefined && { message }),
   })
   dropOldEntries(tx, stack, goodNumber)
@@ -329,11 +344,24 @@ function rememberSources(tx: Tx, history: readonly Deployment[]): void {
   if (last === undefined) return
   const { state, lastGood } = last.attempt
   const good = state === 'failed' ? history.find(({ number }) => number === lastGood) : undefined
-  const { stack, sources, attempt, setAtMs } = good?.sources ? good : last
-  if (sources === undefined || JSON.stringify(sources).length > longestRemovedSources) return
+  const {
+    stack,
+    sources = [],
+    serviceVariables: variables,
+    attempt,
+    setAtMs,
+  } = good?.sources || good?.serviceVariables ? good : last
+  if (sources.length === 0 && variables === undefined) return
+  if (JSON.stringify(sources).length > longestRemovedSources) return
+  const keepsVariables = variables !== undefined && JSON.stringify(variables).length <= longestRemovedSources
   const newestFirst = tx.removedStacks.list().toSorted((a, b) => b.version - a.version)
   for (const { id } of newestFirst.slice(maxRemovedStacks - 1)) tx.remove('removedStacks', id)
-  tx.create('removedStacks', { id: stack, sources, deployedAtUnixMs: attempt?.startedAtUnixMs ?? setAtMs })
+  tx.create('removedStacks', {
+    id: stack,
+    sources,
+    ...(keepsVariables && { serviceVariables: variables }),
+    deployedAtUnixMs: attempt?.startedAtUnixMs ?? setAtMs,
+  })
 }
 
 /**
@@ -380,7 +408,8 @@ function findChangedState(
   const content = snapshotStack(view, stack, pruned)
   if (last !== undefined && hasSameServices(last, content)) return undefined
   const number = (last?.number ?? 0) + 1
-  return { stack, number, setAtMs, ...content, ...(last?.sources && { sources: last.sources }) }
+  const { sources, serviceVariables, storedValues } = last ?? {}
+  return { stack, number, setAtMs, ...content, ...fieldGroup({ sources, serviceVariables, storedValues }) }
 }
 
 /** Ignores the networks, so that removing an unused one does not count as a new deployment. */

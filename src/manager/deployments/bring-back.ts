@@ -20,7 +20,6 @@ import { deleteService } from '../control/services/remove.js'
 import { findNeededResource } from '../control/stacks/prune.js'
 import { findProtectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/current-task.js'
-import { keepVariables } from '../policy/keep-variables.js'
 import { stopService } from '../policy/stop-service.js'
 import { listDeployedServices, findLastGoodDeployment, type Attempted } from '../policy/deployments.js'
 import { findDeployedSpec, listDeployedSpecs } from '../releases/deployed.js'
@@ -65,7 +64,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
 
   for (const storedSpec of listDeployedSpecs(lastGood)) {
     if (!displaced.includes(storedSpec.Name)) continue
-    const spec = withNetworkIds(tx, keepVariables(tx, storedSpec).spec)
+    const spec = withNetworkIds(tx, storedSpec)
     const conflicts = findConflicts(tx, spec, deployed)
     if (!mayReturn(tx, spec, conflicts, deployment, lastGood)) continue
 

@@ -1,7 +1,9 @@
-// A stack's stored variables are not part of a release, so a rollback leaves their values as they are. Specs hold only
-// filled-in texts. So this file recognizes a variable by its values, and compares each earlier text with today's.
+// A stack's stored variables are not part of a release, so a rollback on request leaves their values as they are. Specs
+// hold only filled-in texts. So this file compares each earlier text with today's, and recognizes a variable by the
+// values that the deployments have recorded for it.
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
+import { distinctLength } from '../../model/stacks/variables.js'
 import type { View } from '../../store/store.js'
 import {
   editTexts,
@@ -13,6 +15,8 @@ import {
   type FileText,
   type SpecText,
 } from './spec-texts.js'
+import { listDeployments } from './deployments.js'
+import { listExpandedVariables, listKnownValues } from './stored-values.js'
 import { listVariables } from './variables.js'
 
 /** A stored variable, with all values that it is known to have had. */
@@ -30,9 +34,6 @@ export interface KeptVariables<S> {
   /** The variables whose earlier values the spec had. */
   readonly names: readonly string[]
 }
-
-/** A shorter value, such as `1` or `info`, also occurs in texts that have nothing to do with its variable. */
-const distinctLength = 8
 
 /** Gives the earlier specs of one stack's services the deployed values of its stored variables. */
 export function keepStackVariables<S extends ServiceSpec>(
@@ -56,8 +57,9 @@ export const describeKept = (names: readonly string[]): string => `keeps the sto
 
 /** Returns the former values of a stack's stored passwords that none of its services has any longer. */
 export function listRetiredPasswords(view: View, stack: string): readonly string[] {
-  const passwords = listVariables(view, stack).filter(({ name, value }) => holdsPassword(name, value))
-  const former = passwords.flatMap(({ formerValues }) => formerValues)
+  const passwords = listExpandedVariables(view, stack).filter(({ name, value }) => holdsPassword(name, value))
+  const known = listKnownValues(view, stack)
+  const former = passwords.flatMap(({ name }) => known.get(name)?.slice(1) ?? [])
   const runningText = former.length === 0 ? '' : joinTexts(view, stack)
   return former.filter((value) => value.length >= distinctLength && !runningText.includes(value))
 }
@@ -68,7 +70,8 @@ function joinTexts(view: View, stack: string): string {
 }
 
 function describeVariables(view: View, stack: string, earlier: readonly ServiceSpec[]): readonly Variable[] {
-  const stored = listVariables(view, stack)
+  const stored = listExpandedVariables(view, stack)
+  const known = listKnownValues(view, stack)
   const currentValues = new Set(stored.map(({ value }) => value))
   const runningText = joinTexts(view, stack)
 
@@ -82,10 +85,10 @@ function describeVariables(view: View, stack: string, earlier: readonly ServiceS
     )
   })
 
-  return stored.map(({ name, value, formerValues }) => {
+  return stored.map(({ name, value }) => {
     const isPassword = holdsPassword(name, value)
     const unstored = isPassword ? replacements.filter(({ now }) => now === value).map(({ old }) => old) : []
-    const values = [...new Set([value, ...formerValues, ...unstored])]
+    const values = [...new Set([value, ...(known.get(name) ?? []), ...unstored])]
     const deployed = values.find((one) => runningText.includes(one)) ?? value
     return { name, values, isPassword, deployed }
   })
@@ -100,6 +103,7 @@ function keepInSpec<S extends ServiceSpec>(
 ): KeptVariables<S> {
   const currentSpec = findCurrentSpec(view, earlier)
   const current = listTexts(view, currentSpec)
+  const renamed = listRenamed(view, currentSpec, current)
   const names = new Set<string>()
   const keep = (kept: readonly Variable[]) => {
     for (const { name } of kept) names.add(name)
@@ -109,7 +113,7 @@ function keepInSpec<S extends ServiceSpec>(
   const edited = editTexts(earlier, (old) => {
     const now = current.get(old.place)?.text
     if (now === old.text) return now
-    if (now !== undefined && keep(explainDifference(old, now, variables))) return now
+    if (now !== undefined && keep(explainDifference(old, now, variables, renamed))) return now
     // The release has changed or removed this text, so only a password within it is replaced.
     return variables.reduce((text, variable) => {
       const renewed = renewPassword(old, text, variable, variables)
@@ -123,25 +127,44 @@ function keepInSpec<S extends ServiceSpec>(
   for (const old of listFileTexts(view, earlier)) {
     // A service that the rollback creates again gets the file that the others have.
     const now = [...ownFiles, ...files].find(({ place }) => place === old.place)
-    if (now !== undefined && now.text !== old.text && keep(explainDifference(old, now.text, variables)))
+    if (
+      now !== undefined &&
+      now.text !== old.text &&
+      keep(explainDifference(old, now.text, variables, renamed))
+    )
       replacements.set(old.id, now)
   }
   if (names.size === 0) return { spec: earlier, names: [] }
   return { spec: replaceFiles(edited, replacements), names: [...names].sort() }
 }
 
-/** Returns the variables whose changes turn the earlier text into the current one. Empty if something else has changed. */
+/** Returns the stored variables that a service uses under another name, as in `POOL: ${WORKERS}`. */
+function listRenamed(view: View, spec: ServiceSpec, texts: ReadonlyMap<string, SpecText>): readonly string[] {
+  const { serviceVariables = [] } = listDeployments(view, getStackName({ spec })).at(-1) ?? {}
+  const { groups = [] } = serviceVariables.find(({ serviceName }) => serviceName === spec.Name) ?? {}
+  return groups
+    .filter(({ origin, envFile }) => origin === 'store' && envFile === undefined)
+    .flatMap(({ names }) => names)
+    .filter((name) => !texts.has(`variable ${name}`))
+}
+
+/**
+ * Returns the variables whose changes turn the earlier text into the current one. Empty if something else has changed.
+ * @param renamed these count even if their values are short.
+ */
 function explainDifference(
   { place, text: old }: SpecText,
   now: string,
   variables: readonly Variable[],
+  renamed: readonly string[],
 ): readonly Variable[] {
   const namesake = variables.find(({ name, values }) => place === `variable ${name}` && values.includes(now))
   if (namesake !== undefined) return [namesake]
 
   const candidates = variables.filter(
-    ({ values, isPassword }) =>
-      values.length > 1 && (isPassword || values.some(({ length }) => length >= distinctLength)),
+    ({ name, values, isPassword }) =>
+      values.length > 1 &&
+      (isPassword || renamed.includes(name) || values.some(({ length }) => length >= distinctLength)),
   )
   const occurring = candidates
     .flatMap(({ values }) => values)

@@ -21,6 +21,10 @@ const passwordName =
 export const holdsPassword = (name: string, value: string): boolean =>
   describe('', name, value).password !== undefined
 
+/** Finds the part of a text that looks like a password. @param name as for `describe`. */
+export const findPassword = (name: string, text: string): SpecText['password'] =>
+  describe('', name, text).password
+
 /** @param name the word that says what the text is, such as a variable's name or the flag before an argument. */
 function describe(place: string, name: string, text: string): SpecText {
   if (passwordName.test(name)) return { place, text, password: { before: '', value: text, after: '' } }

@@ -36,6 +36,7 @@ export const crashesFeature: FeatureGate = { since: 2, title: 'the list of crash
 
 /** Older managers refuse a stack with these fields, so `skep` asks for the cluster version first. */
 export const variablesFeature: FeatureGate = { since: 3, title: 'the variables of a deployment' }
+export const originsFeature: FeatureGate = { since: 4, title: 'the origins and references of variables' }
 export const originalsFeature: FeatureGate = { since: 3, title: "mounting a project's own files" }
 export const anonymousDataFeature: FeatureGate = { since: 3, title: 'data in anonymous volumes' }
 

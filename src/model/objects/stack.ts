@@ -1,5 +1,6 @@
 import type { Dependency } from '../stacks/dependencies.js'
 import type { Attempt, DeploymentKind } from '../stacks/deployment.js'
+import type { ServiceVariables } from '../stacks/variables.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../spec/index.js'
 import type { Meta } from './meta.js'
 import type { ComposeService } from './service.js'
@@ -38,6 +39,10 @@ export interface Deployment extends Meta {
    * another source for it.
    */
   readonly sources?: readonly StackSource[]
+  /** Where the variables of the services came from. A service keeps its record until a deployment reports another. */
+  readonly serviceVariables?: readonly ServiceVariables[]
+  /** The values of the stored variables among them. Rollbacks and plans recognize a variable in a spec by these. */
+  readonly storedValues?: Readonly<Record<string, string>>
 }
 
 /** The files and profiles from which `skep` has deployed services. Only `skep` interprets the paths. */
@@ -54,7 +59,7 @@ export interface StackSource {
   /** The env files, each with the names of those of its variables that the Compose files use. */
   readonly envFiles: readonly { readonly path: string; readonly variables: readonly string[] }[]
   readonly profiles: readonly string[]
-  /** The names of the variables that the files use, and that had a value. */
+  /** The names of the variables that the files use, and that had a value. Only from clients that report no origins. */
   readonly variables?: readonly string[]
 }
 
@@ -69,13 +74,16 @@ export interface StackVariable extends Meta {
   readonly stack: string
   readonly name: string
   readonly value: string
-  /** Newest first. A rollback uses them to recognize the variable in an earlier spec. */
+  /** Set if `value` refers to other variables, in Compose's syntax. */
+  readonly isTemplate?: true
+  /** The earlier values that the history has in a spec, but not in `Deployment.storedValues`. Newest first. */
   readonly formerValues: readonly string[]
 }
 
 /** Remembers which Compose files a removed stack came from, until it is deployed again. The ID is the stack's name. */
 export interface RemovedStack extends Meta {
   readonly sources: readonly StackSource[]
+  readonly serviceVariables?: readonly ServiceVariables[]
   /** When the stack was last deployed from `sources`. */
   readonly deployedAtUnixMs: number
 }

@@ -2,7 +2,7 @@ import { withModelPath } from '../../compose/refusals.js'
 import { newNotes } from '../../compose/service-note.js'
 import { memoize } from '../../env/memoize.js'
 import { ownTurn } from '../../env/turns.js'
-import { listVariables } from '../../manager/policy/variables.js'
+import { listExpandedVariables } from '../../manager/policy/stored-values.js'
 import { limits } from '../../model/limits.js'
 import type { RouteContext } from '../context.js'
 import { decodeBody } from '../decode/body.js'
@@ -31,7 +31,7 @@ export async function translateModel(
     access,
     definition,
     params: { id: stack },
-    query: { prune, pull, leaveData },
+    query: { prune, pull, leaveData, changeVariable },
   } = request
   const { restriction } = access
   access.attempt = { action: `deploy stack ${stack}`, stack }
@@ -39,9 +39,13 @@ export async function translateModel(
   const { view } = await access.manager()
   const job: TranslationJob = {
     stack,
-    variables: Object.fromEntries(listVariables(view, stack).map(({ name, value }) => [name, value])),
+    variables: listExpandedVariables(view, stack).map(({ name, value, template }) => ({
+      name,
+      value,
+      template,
+    })),
     model: request.rawBody ?? Buffer.alloc(0),
-    options: { dryRun: definition.isReadOnly === true, prune, pull, leaveData },
+    options: { dryRun: definition.isReadOnly === true, prune, pull, leaveData, changeVariable },
     isDeployer: restriction !== undefined,
     logins,
     limits: access.bodyBound ?? { bytes: request.routeOptions.bodyLimit, values: maxValues },

@@ -1,4 +1,5 @@
 // The messages between skepd and the process that translates a Compose model (`src/deploy/translator-main.ts`).
+import type { StoredVariable } from '../../model/stacks/variables.js'
 import type { EngineRequest, EngineResponse } from '../../client/transport.js'
 import type { ObjectPaths } from '../../compose/refusals.js'
 import type { ServiceNote } from '../../compose/service-note.js'
@@ -14,9 +15,10 @@ export interface TranslationJob {
     readonly prune: boolean
     readonly pull: boolean
     readonly leaveData: readonly string[]
+    readonly changeVariable: readonly string[]
   }
   /** The stack's stored variables. */
-  readonly variables: Readonly<Record<string, string>>
+  readonly variables: readonly StoredVariable[]
   readonly isDeployer: boolean
   /** The values for `X-Registry-Auth`, by registry. */
   readonly logins: Readonly<Record<string, string>>

@@ -1,5 +1,6 @@
 import { Type } from 'typebox'
 import { dependencyConditions } from '../../model/stacks/dependencies.js'
+import { variableOrigins } from '../../model/stacks/variables.js'
 import { limits } from '../../model/limits.js'
 import {
   ConfigSpecSchema,
@@ -8,7 +9,7 @@ import {
   ServiceSpecSchema,
   type Spec,
 } from '../../model/spec/index.js'
-import { example, flag, int64, list, struct, text, texts, word } from '../../model/spec/schema.js'
+import { example, flag, int64, list, stringMap, struct, text, texts, word } from '../../model/spec/schema.js'
 import { nodeRef } from './objects.js'
 import { objectResponse, oneOf, openEnum, optional, requestStruct, responseStruct, time } from './response.js'
 import { basisArgument, deploymentId, planBasis, verdictFields, waitArguments } from './deployments.js'
@@ -81,6 +82,44 @@ const StackSourceSchema = requestStruct(
     ),
   },
   'The files that services were deployed from. `skep` stops if a later command leaves one out.',
+)
+
+const VariableGroupSchema = requestStruct(
+  'StackVariableGroup',
+  {
+    origin: oneOf(
+      variableOrigins,
+      'Where the values come from. `file` is an env file. `none`: unset or empty. `ignored`: only in `.env`, which the stored variables replace.',
+    ),
+    envFile: optional(text('The `env_file` that passes them on. Absent if the Compose files name them.')),
+    names: list(text('Name of a variable.'), 'The variables.'),
+  },
+  'Variables with the same origin.',
+)
+
+const VariableReportSchema = requestStruct(
+  'StackVariableReport',
+  {
+    isComplete: flag('False if the specs may have further variables filled in.'),
+    services: list(
+      requestStruct(
+        'StackServiceVariables',
+        {
+          serviceName: text('Name of a service of the stack.'),
+          groups: list(VariableGroupSchema, 'Its variables.'),
+          absentEnvFiles: list(text('A path.'), 'Its env files that were missing, empty or not read.'),
+        },
+        'The variables of a service.',
+      ),
+      'The services.',
+    ),
+    storedValues: stringMap('The stored values that the specs use. The swarm refuses outdated ones.'),
+  },
+  'Where the variables of the services come from. The swarm records this, and refuses a deployment that loses or replaces a value by accident.',
+)
+
+const changeVariable = texts(
+  'The variables that may lose their values, or get others than the stored ones. The request is refused if that would happen to another variable.',
 )
 
 /** The table in `src/compose/keys` describes and checks the members. */
@@ -156,6 +195,8 @@ const StackSpecSchema = requestStruct(
         'The files of the services. A service that none of them names keeps its source.',
       ),
     ),
+    variables: optional(VariableReportSchema),
+    changeVariable: optional(changeVariable),
     unsetVariables: optional(
       list(
         requestStruct(
@@ -166,7 +207,7 @@ const StackSpecSchema = requestStruct(
           },
           'The variables that the files of a service use without a default, and that are unset.',
         ),
-        'The swarm refuses the stack if the last deployment had one of these in the `variables` of its sources.',
+        'Without `variables`: the swarm refuses the stack if one of these had a value in the last deployment.',
       ),
     ),
     dataNodes: optional(
@@ -482,7 +523,7 @@ export const stackOperations = {
     summary: 'Preview the deployment of a stack',
     description:
       'Makes all checks of `StackDeploy`, and changes no object. The manager may pull images to read their volumes.',
-    query: { prune, pull, leaveData, message: deployArguments.message },
+    query: { prune, pull, leaveData, changeVariable, message: deployArguments.message },
     headers: registryConfig,
   }),
   deploy: operation({
@@ -494,7 +535,7 @@ export const stackOperations = {
     summary: 'Deploy a stack',
     description:
       'Translates a Compose model with the defaults and checks of `skep deploy`. Then it creates and updates all objects of the stack in one transaction. If one of them is refused, nothing changes.',
-    query: { prune, pull, leaveData, ...deployArguments },
+    query: { prune, pull, leaveData, changeVariable, ...deployArguments },
   }),
   planSpecs: operation({
     ...planning,

@@ -6,7 +6,10 @@ const VariableSchema = responseStruct(
   'StackVariable',
   {
     name: example('DB_PASSWORD', text('Name of the variable.')),
-    value: optional(text('Its value. Viewers do not get it.')),
+    value: optional(text('Its value, with the stored variables that it refers to. Viewers do not get it.')),
+    template: optional(
+      text('The stored text, if it refers to other variables. Each deployment fills them in.'),
+    ),
     stackName: text('The stack that stores it. A copy with data also has the variables of its original.'),
     updatedAt: time('When it got this value.'),
   },
@@ -17,6 +20,9 @@ const VariablesRequestSchema = struct(
   'StackVariablesRequest',
   {
     set: example({ LOG_LEVEL: 'debug' }, stringMap('The values to store, by name.')),
+    templates: texts(
+      'The names in `set` whose values refer to other variables, as `${NAME}`. In those, write `$$` for a dollar sign.',
+    ),
     remove: texts('The names of the variables to remove.'),
   },
   'A change of the variables of a stack. The others stay as they are.',

@@ -9,6 +9,9 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { SpecChange } from '../schema/types.js'
+import { hideInChange } from './hidden-values.js'
+import { listHiddenValues } from '../../manager/policy/hidden-values.js'
+import { findCurrentSpec } from '../../manager/policy/spec-texts.js'
 import { getDeploymentId } from '../../manager/control/stack-history.js'
 
 /** A deployment that is not stored yet, so the store knows neither its images nor its new networks. */
@@ -20,7 +23,10 @@ export interface PlannedRelease {
 
 const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
 
-/** Like `listSpecChanges`, but gives networks their names, and says which deployment each image comes from. */
+/**
+ * Like `listSpecChanges`, but gives networks their names, says which deployment each image comes from, and hides stored
+ * values.
+ */
 export function listNamedChanges(
   view: View,
   before: ServiceSpec,
@@ -47,7 +53,9 @@ export function listNamedChanges(
       changes.push(change)
     }
   }
-  return changes
+  const values = listHiddenValues(view, getStackName({ spec: after }), after.Name)
+  const current = new Map(values.inTexts.length === 0 ? [] : listLeaves(findCurrentSpec(view, after)))
+  return changes.map((change) => hideInChange(change, current.get(change.path)?.shown, values))
 }
 
 /** Returns a spec's network attachments, with names in place of IDs. */

@@ -43,21 +43,10 @@ test("a stack's stored variables", async (t) => {
     rmSync(dotEnv)
     const plan = await run(['deploy', '--dry-run'])
     assert.match(plan, /^= +service +shop_web$/m)
-    assert.doesNotMatch(plan, /overrides/)
     assert.deepEqual(await getEnv('shop_web'), [
       'CERT=one\ntwo',
       'PASSWORD=hunter$2',
       'URL=db://app:hunter$2@db',
-    ])
-  })
-
-  await t.test('the plan names a local value that overrides a stored one', async () => {
-    writeFileSync(dotEnv, 'CERT=mine\n')
-    const plan = await run(['deploy', '--dry-run'], { PASSWORD: 'other' })
-    rmSync(dotEnv)
-    assert.deepEqual(plan.match(/^!.*/gm), [
-      '! CERT from your env file overrides the stored value',
-      '! PASSWORD from your shell overrides the stored value',
     ])
   })
 

@@ -6,7 +6,7 @@ const inspect = (scene: Scene, name: string) => succeeds(scene.api('GET', `/serv
 const shellVariables: Guard = {
   name: 'a deployment from a shell without its variables is refused',
   async prepare(scene) {
-    const redis = { image: 'redis', ports: ['${BIND}:16379:6379'], command: '--requirepass ${PW}' }
+    const redis = { image: 'redis', ports: ['${BIND}:16379:6379'], command: '--requirepass ${PW:-}' }
     scene.write('compose.yaml', { services: { redis, web: { image: 'nginx' } } })
     await succeeds(scene.skep('deploy --detach', { BIND: '127.0.0.1', PW: 'hunter2' }))
   },
@@ -20,10 +20,10 @@ const shellVariables: Guard = {
       return scene.skep('deploy --detach')
     },
   },
-  refusal: /had the variables (BIND, PW|PW, BIND), which are now unset/,
+  refusal: /would lose the variables BIND, PW, which had a value/,
   async check(scene) {
     assert.match(await inspect(scene, `${scene.name}_redis`), /127\.0\.0\.1.*hunter2/)
-    await succeeds(scene.skep('deploy --detach', { BIND: '127.0.0.1', PW: '' }))
+    await succeeds(scene.skep('deploy --detach --change-variable PW', { BIND: '127.0.0.1' }))
     await succeeds(scene.skep('deploy --detach', { BIND: '127.0.0.1' }))
   },
 }
@@ -45,7 +45,7 @@ const passedVariable: Guard = {
     api: (scene) => scene.api('POST', `/skep/v1/stacks/${scene.name}`, passing),
     skep: (scene) => scene.skep('deploy --detach'),
   },
-  refusal: /had the variable PW, which is now unset/,
+  refusal: /had the variable PW, which is now unset|would lose the variable PW/,
   check: async (scene) =>
     assert.match(await inspect(scene, `${scene.name}_db`), /"Spec".*?"Env":\["PW=hunter2"\]/),
 }

@@ -32,6 +32,9 @@ export function escapedVariable(text: string): string {
   return text.replace(actionStart, (_, own: string | undefined) => own ?? '{{"{{"}}')
 }
 
+/** Makes a text plain, whatever templates it has. `escapedVariable` leaves the result as it is. */
+export const escapeActions = (text: string): string => text.replaceAll('{{', '{{"{{"}}')
+
 function isTemplate(text: string): boolean {
   const expand = () => expandContainerSpec({ Hostname: text }, dummyTemplateContext)
   return tryOr(undefined, expand, TemplateError) !== undefined

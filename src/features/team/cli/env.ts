@@ -1,20 +1,20 @@
 import { Command } from 'commander'
 import { ask } from '../../../cli/ask.js'
-import { createLookup, readEnvFiles, reportUnset } from '../../../cli/compose/env-file.js'
 import { addProjectFlags } from '../../../cli/compose/flags.js'
-import { ProjectReader } from '../../../cli/compose/reader.js'
 import { fetchVariables } from '../../../cli/compose/stored-variables.js'
-import { readIfThere } from '../../../cli/files.js'
 import { collectRepeated, formatOption, hostOption, printAs } from '../../../cli/flags.js'
 import { findCurrentProject } from '../../../cli/names/here.js'
+import { printUnwrapped } from '../../../cli/output.js'
 import { formatTable } from '../../../cli/table.js'
 import { connect } from '../../../cli/target.js'
 import { formatRelativeTime } from '../../../cli/times.js'
 import { readToEnd } from '../../../client/user-file.js'
-import type { Environment } from '../../../compose/keys/types.js'
+import { distinctLength, type StoredVariable } from '../../../model/stacks/variables.js'
 import { decodeText } from '../../../model/text/decode.js'
+import { escapedLine } from '../../../model/text/printable.js'
 import { splitPair } from '../../../model/text/key-value.js'
 import { call } from '../../../routes/call.js'
+import { checkKeepsProject, formatEnvFile, readEnvFile } from './env-files.js'
 
 const newCommand = (name: string) => addProjectFlags(new Command(name)).addOption(hostOption())
 
@@ -32,25 +32,34 @@ the value out of your shell's history.`,
       throw new Error('write NAME=VALUE for each variable, and put a value with spaces in quotes')
     const [first = ''] = words
     const pairs = first.includes('=') ? words.map(splitPair) : [[first, await readValue(first)] as const]
-    await store(stack, Object.fromEntries(pairs))
+    await store(
+      stack,
+      pairs.map(([name, value]) => ({ name, value })),
+    )
   })
 
 const importCommand = newCommand('import')
   .summary('Store the variables of an env file')
   .description(
-    "Reads a file as Compose reads .env, and stores its variables. The stack's others stay. - is standard input.",
+    "Reads a file as Compose reads .env, and stores its variables. References such as ${NAME} stay references. The stack's other variables stay. - is standard input.",
   )
   .argument('<FILE>')
   .action(async (file) => {
     const stack = chooseStack()
-    const reader = new ProjectReader((path) =>
-      path === '-' ? readToEnd(0, 'standard input') : readIfThere(path),
-    )
-    const variables = readEnvFiles([file], createLookup(process.env as Environment), reader, (unset) =>
-      reportUnset(unset, (text) => console.error(`! ${text}`)),
-    )
-    if (Object.keys(variables).length === 0) throw new Error(`${file} sets no variable: write NAME=VALUE`)
+    const variables = readEnvFile(file, await fetchVariables(connect(), stack))
+    checkKeepsProject(file, stack, variables)
     await store(stack, variables)
+  })
+
+const exportCommand = newCommand('export')
+  .summary('Print the stored variables as an env file')
+  .description("Prints the stored variables of a stack, with their values, for Compose or 'skep env import'.")
+  .action(async () => {
+    const variables = (await fetchVariables(connect(), chooseStack())).map(({ name, value, template }) => {
+      if (value === undefined) throw new Error('a viewer gets no values: ask an administrator or a deployer')
+      return { name, value, template }
+    })
+    printUnwrapped(formatEnvFile(variables))
   })
 
 const listCommand = newCommand('ls')
@@ -60,15 +69,15 @@ const listCommand = newCommand('ls')
   .addOption(formatOption('A table, or the variables of /skep/v1/stacks/STACK/variables'))
   .action(async ({ values: showsValues, format }) => {
     const stored = await fetchVariables(connect(), chooseStack())
-    const variables = stored.map(({ value, ...variable }) => ({
+    const variables = stored.map(({ value, template, ...variable }) => ({
       ...variable,
-      value: showsValues ? value : undefined,
+      ...(showsValues && { value, template }),
     }))
-    const rows = variables.map(({ name, stackName, updatedAt, value = '(hidden)' }) => [
+    const rows = variables.map(({ name, stackName, updatedAt, template, value = '(hidden)' }) => [
       name,
       stackName,
       formatRelativeTime(updatedAt),
-      value,
+      escapedLine(template ?? value),
     ])
     printAs(format, variables, formatTable([['NAME', 'STACK', 'CHANGED', 'VALUE'], ...rows]).join('\n'))
   })
@@ -86,11 +95,12 @@ export const envCommand = new Command('env')
   .summary("Store a stack's variables in the swarm")
   .description(
     `Manages the variables that the swarm stores for this directory's Compose project, or for the stack of -p. Each
-deployment reads them, so a fresh clone needs no .env. A value from the shell or from .env overrides a stored one.`,
+deployment reads them instead of .env, so a fresh clone needs no such file.`,
   )
   .helpCommand(false)
   .addCommand(setCommand)
   .addCommand(importCommand)
+  .addCommand(exportCommand)
   .addCommand(listCommand)
   .addCommand(removeCommand)
 
@@ -103,20 +113,34 @@ function chooseStack(): string {
 async function readValue(name: string): Promise<string> {
   const value = process.stdin.isTTY
     ? await ask(`Value of ${name}: `, `write ${name}=VALUE`, { isSecret: true })
-    : decodeText(readToEnd(0, 'standard input'), 'standard input').replace(/\r?\n$/, '')
+    : withoutLineEnd(decodeText(readToEnd(0, 'standard input'), 'standard input'))
   // The command before the pipe has probably failed.
   if (value === '') throw new Error(`${name} got no value: to store an empty text, write ${name}=`)
   return value
 }
 
-/** These choose the stack, so a command needs them before it can ask the swarm. */
-const localOnly = /^COMPOSE_(PROJECT_NAME|FILE|PATH_SEPARATOR|ENV_FILES|DISABLE_ENV_FILE)$/
+/** `echo` ends a password with a line break. A text of several lines, such as a key, needs its last one. */
+function withoutLineEnd(text: string): string {
+  const line = text.replace(/[\r\n]+$/, '')
+  return line.includes('\n') ? text : line
+}
 
-async function store(id: string, variables: Environment): Promise<void> {
-  for (const name of Object.keys(variables).filter((name) => localOnly.test(name)))
-    console.error(`! ${name} is not stored, because it works only in your shell or in .env`)
-  const set = Object.fromEntries(Object.entries(variables).filter(([name]) => !localOnly.test(name)))
-  await call(connect(), 'POST /skep/v1/stacks/{id}/variables', { id, json: { set } })
-  const names = Object.keys(set).join(', ')
-  if (names !== '') console.log(`Stored ${names} for the next deployment of ${id}.`)
+async function store(id: string, variables: readonly StoredVariable[]): Promise<void> {
+  const api = connect()
+  const before = await fetchVariables(api, id)
+  const set = Object.fromEntries(variables.map(({ name, value, template }) => [name, template ?? value]))
+  const templates = variables.filter(({ template }) => template !== undefined).map(({ name }) => name)
+  const json = { set, ...(templates.length > 0 && { templates }) }
+  await call(api, 'POST /skep/v1/stacks/{id}/variables', { id, json })
+  console.log(`Stored ${Object.keys(set).join(', ')} for the next deployment of ${id}.`)
+
+  const others = before.filter(({ name }) => !Object.hasOwn(set, name))
+  for (const { name, value = '' } of before) {
+    if (!Object.hasOwn(set, name) || set[name] === value || value.length < distinctLength) continue
+    const stale = others.filter((other) => (other.template ?? other.value)?.includes(value))
+    for (const other of stale)
+      console.error(
+        `! ${other.name} contains the old value of ${name}. To let it follow, import it with \${${name}} in that place`,
+      )
+  }
 }

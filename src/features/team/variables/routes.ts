@@ -5,9 +5,14 @@ import { serve } from '../../../routes/serve.js'
 
 export const registerVariableChange: Routes = (app) => {
   serve(app, variableOperations.change, async ({ access, params, body }, reply) => {
-    const { set = {}, remove = [] } = body
+    const { set = {}, templates = [], remove = [] } = body
     const { control } = await access.manager()
-    await control.changeVariables({ stack: params.id, set, remove })
+    await control.changeVariables({
+      stack: params.id,
+      set,
+      remove,
+      ...(templates.length > 0 && { templates }),
+    })
     return sendNothing(reply)
   })
 }

@@ -38,6 +38,7 @@ import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
 import { applyServices } from './services.js'
+import { recordVariables } from '../variable-records.js'
 import { checkStackVariables } from '../variables.js'
 import { writeOrPreview } from '../dry-run.js'
 import { listDeployedSpecs } from '../../releases/deployed.js'
@@ -130,6 +131,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     nonce: newId(context.env).slice(0, 12),
     model: args.model,
     sources: stack.sources ?? [],
+    variables: recordVariables(tx, name, stack, args.rollbackTo),
     author: args.author,
     message: args.message,
     lastGood,

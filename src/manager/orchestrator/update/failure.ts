@@ -13,7 +13,6 @@ import { mustComplete } from '../../policy/completion.js'
 import { findOpenDeployment, findLastGoodDeployment } from '../../policy/deployments.js'
 import { findCandidate } from '../../policy/current-task.js'
 import { keepVariables } from '../../policy/keep-variables.js'
-import { isSameRelease } from '../../policy/same-spec.js'
 import { keepRevision } from '../../releases/revisions.js'
 import { hasNamedRelease, findDeployedSpec } from '../../releases/deployed.js'
 import { getReleaseState } from '../../releases/states.js'
@@ -122,15 +121,24 @@ export function planFailure(
     return pause(service, texts, { state: 'paused', cause: { ...cause, text: cause.text + ending }, ending })
   }
   const { reason, rollbackReason } = texts
-  const why = { cause, message: `update rolled back ${reason}`, ...fieldGroup({ rollbackReason }) }
-  // If only stored variables have changed, they have caused the failure. The old values have worked until now.
-  const kept = keepVariables(view, edited).spec
-  const spec = withCommonAccessRules(view, service.spec, isSameRelease(kept, service.spec) ? edited : kept)
-  // A spec that keeps later edits, variables or access rules is a new release. Adding 1 is safe: the next update's version is a
+  // A stored value may have caused the failure. Only the old values have worked with the old release.
+  const restored = keepVariables(view, edited).names
+  const ending = restored.length === 0 ? '' : describeRestored(restored)
+  const why = {
+    cause: { ...cause, text: cause.text + ending },
+    message: `update rolled back ${reason}${ending}`,
+    ...fieldGroup({ rollbackReason }),
+  }
+  const spec = withCommonAccessRules(view, service.spec, edited)
+  // A spec that keeps later edits or access rules is a new release. Adding 1 is safe: the next update's version is a
   // later Raft log index, so the two cannot collide.
   const target =
     spec === previous.spec ? previous : { ...previous, spec, specVersion: service.specVersion + 1 }
   return rollback(view, service, target, why)
+}
+
+function describeRestored(names: readonly string[]): string {
+  return `; the rollback has restored the earlier value of ${names.join(', ')}, but the next deployment takes the stored one`
 }
 
 interface Pause {

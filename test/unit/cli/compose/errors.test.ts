@@ -178,7 +178,7 @@ test('a variable named like a built-in JavaScript property is unset', () => {
 })
 
 test('a variable that is not set is empty, with a warning', () => {
-  const { model, warnings } = load({ '/app/compose.yaml': `${service}    user: "$WHO$WHO"` })
+  const { model, warnings } = load({ '/app/compose.yaml': `${service}    user: "\${WHO}\${WHO}"` })
   assert.equal(model.services['web']?.user, '')
   assert.deepEqual(warnings, ['variable WHO is not set: /app/compose.yaml gets an empty text in its place'])
 })

@@ -2,10 +2,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { createLookup } from '../../../../src/cli/compose/env-file.js'
 import { loadFiles } from '../../../../src/cli/compose/load.js'
 import { ProjectReader } from '../../../../src/cli/compose/reader.js'
-import { VariableUses } from '../../../../src/cli/compose/variable-uses.js'
+import { VariableUses } from '../../../../src/compose/variable-uses.js'
 import { composeFile } from '../../../../src/compose/keys/index.js'
 import type { KeySchema } from '../../../../src/compose/keys/key.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
@@ -45,7 +44,9 @@ function loadAt(pattern: Path, value: Value): Value | undefined {
   const text = JSON.stringify(wrap(composeFile, pattern, value))
   const { tree } = loadFiles(['/app/compose.yaml'], {
     reader: new ProjectReader(() => Buffer.from(text)),
-    lookup: createLookup({}),
+    find: () => undefined,
+    spoiled: new Map(),
+    outline: undefined,
     directory: '/app',
     including: [],
     cutCommands: new Map(),

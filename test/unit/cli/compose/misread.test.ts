@@ -111,6 +111,58 @@ for (const project of projects) {
   })
 }
 
+function checkUnset(files: Files): void {
+  load(files).variables.checkUnset('web')
+}
+
+test('an unset variable in a Compose file neither cuts a value nor empties an argument', () => {
+  const cut = ['environment: { A: k$Xq7 }', 'environment: [A=k$Xq7]', 'command: a $Xq7', 'user: $Xq7:1']
+  for (const keys of cut) {
+    const files = { 'compose.yaml': web(keys) }
+    assert.match(
+      refusalOf(() => checkUnset(files)),
+      /compose.yaml:4: (?!.*Xq7).*has a \$ before a name/,
+    )
+    assert.deepEqual(load(files).warnings, [])
+  }
+  const emptied = [
+    'command: a -p ${PW} -v',
+    'command: a --password=${PW}',
+    `entrypoint: [a, -p, '$PW']`,
+    `command: sh -c 'a -p "\${PW}"'`,
+    `post_start: [{ command: 'a \${PW}' }]`,
+  ]
+  for (const keys of emptied)
+    assert.match(
+      refusalOf(() => checkUnset({ 'compose.yaml': web(keys) })),
+      /PW is not set, which would leave/,
+    )
+})
+
+test('other unset variables in a Compose file are accepted, and so are overridden ones', () => {
+  const accepted = [
+    'environment: [A=$NO]',
+    'environment: { A: "k${NO}" }',
+    'command: a ${NO:-} b${NO} $$NO ${NO:-$B}',
+  ]
+  for (const keys of accepted) assert.doesNotThrow(() => checkUnset({ 'compose.yaml': web(keys) }), keys)
+  const base = web('command: a ${NO}\n    environment: [A=k$NO]')
+  const override = web('command: a\n    environment: { A: b }')
+  assert.doesNotThrow(() => checkUnset({ 'compose.yaml': base, 'compose.override.yaml': override }))
+})
+
+test('a misread value in an env file is refused only if a service gets it', () => {
+  const file = 'HASH=$2y$10$Xq7\nURL=a:${HASH}\nA=1'
+  assert.doesNotThrow(() => load({ 'compose.yaml': web('environment: [A]'), '.env': file }))
+  const overridden = web('env_file: a.env\n    environment: [HASH=h, URL=u]')
+  assert.doesNotThrow(() => load({ 'compose.yaml': overridden, 'a.env': file }))
+  const using = { 'compose.yaml': web('environment: [URL]'), '.env': file }
+  assert.match(
+    refusalOf(() => load(using)),
+    /env:1: HASH: has a \$/,
+  )
+})
+
 test('an unset ${NAME} in an env file is a warning, and a cut password does not hide the name of the project', () => {
   const { warnings } = load({ 'compose.yaml': web(), '.env': 'A=${B}' })
   assert.deepEqual(warnings, ['variable B is not set: /app/.env gets an empty text in its place'])

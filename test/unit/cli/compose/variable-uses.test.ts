@@ -9,7 +9,13 @@ function findVariables(files: Readonly<Record<string, string>>, environment: Rec
     return text === undefined ? undefined : Buffer.from(text)
   }
   const source = locateProject({ workingDirectory: '/shop', files: [], envFiles: [], environment, readFile })
-  return loadProject({ ...source, profiles: [] }).inputs.variables
+  const { variables } = loadProject({ ...source, profiles: [] })
+  return (key: string) => {
+    const groups = variables.describe(key)[0]?.groups ?? []
+    return groups
+      .flatMap(({ origin, envFile, names }) => (envFile ? [] : names.map((name) => `${name} ${origin}`)))
+      .sort()
+  }
 }
 
 const project = (db: string, rest = '') =>
@@ -33,25 +39,25 @@ const uses: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 for (const [place, files] of Object.entries(uses)) {
   test(`a variable in ${place} belongs to its service`, () => {
-    assert.deepEqual(findVariables(files, { PW: 'x', OTHER: 'y' }).filled, ['PW'])
-    const empty = findVariables(files, { PW: '' })
-    assert.deepEqual([empty.filled, empty.listUnset('db')], [[], []])
-    assert.deepEqual(['db', 'web'].map(findVariables(files).listUnset), [['PW'], []])
+    const list = (environment = {}) => ['db', 'web'].map(findVariables(files, environment))
+    assert.deepEqual(list({ PW: 'x', OTHER: 'y' }), [['PW shell'], []])
+    assert.deepEqual(list({ PW: '' }), [['PW none'], []])
+    assert.deepEqual(list(), [['PW none'], []])
   })
 }
 
 test('a variable in .env counts if the project uses the value that has it', () => {
   const files = { 'compose.yaml': project("command: 'x ${URL}'"), '.env': 'URL=a:${PW}@db\nUNUSED=${OTHER}' }
-  assert.deepEqual(findVariables(files, { PW: 'x' }).filled, ['PW', 'URL'])
-  assert.deepEqual(findVariables(files).listUnset('db'), ['PW'])
+  assert.deepEqual(findVariables(files, { PW: 'x' })('db'), ['PW shell', 'URL file'])
+  assert.deepEqual(findVariables(files)('db'), ['PW none', 'URL file'])
 })
 
-test('a variable is missing if an alternative passes its value on', () => {
-  const files = { 'compose.yaml': project("command: 'x ${PW:+--requirepass $PW} ${A+${A}} ${B:+$B2}'") }
-  assert.deepEqual(findVariables(files).listUnset('db'), ['PW', 'A'])
+test('a variable with a default or an alternative counts too', () => {
+  const files = { 'compose.yaml': project("command: 'x ${A:-} ${B-b} ${C:+$D}'") }
+  assert.deepEqual(findVariables(files)('db'), ['A none', 'B none', 'C none'])
 })
 
-test('a variable with a default or an alternative is not missing', () => {
-  const files = { 'compose.yaml': project("command: 'x ${A:-} ${B-b} ${C:+c}'") }
-  assert.deepEqual(findVariables(files).listUnset('db'), [])
+test("a reference within a service's env file is no variable of the project", () => {
+  const files = { 'compose.yaml': project('env_file: db.env'), 'db.env': 'PW=x\nURL=a:${PW}@db' }
+  assert.deepEqual(findVariables(files)('db'), [])
 })

@@ -62,7 +62,6 @@ const rollbacks: Record<string, (shop: Shop) => Promise<unknown>> = {
   'of the stack': (shop) => shop.rollBack(),
   'to a revision': (shop) => shop.control.rollbackService({ id: 'shop_web', revision: 1 }),
   "by Docker's client": (shop) => shop.update(shop.web, shop.web.spec, { rollback: 'previous' }),
-  'after a failure': (shop) => shop.write((tx) => failUpdate(tx, shop.web, cause, { reason: 'in a test' })),
 }
 
 for (const [kind, rollBack] of Object.entries(rollbacks)) {
@@ -128,15 +127,50 @@ test('a rollback undoes the switch to another stored variable', async () => {
   assert.deepEqual(shop.container.Env, ['HOST=one.example'])
 })
 
-test('a stored value that alone breaks a service is undone automatically, but not on request', async () => {
-  const shop = new Shop()
-  for (const MODE of ['good', 'bad']) {
-    await shop.set({ MODE })
-    await shop.deploy({ Image: 'app:1', Env: [`MODE=${MODE}`] }, undefined, rollsBack)
+test('a stored value that breaks a service is undone automatically, but not on request', async () => {
+  for (const Image of ['app:1', 'app:2']) {
+    const shop = new Shop()
+    await shop.set({ MODE: 'good' })
+    await shop.deploy({ Image: 'app:1', Env: ['MODE=good'] }, undefined, rollsBack)
+    await shop.set({ MODE: 'bad' })
+    await shop.deploy({ Image, Env: ['MODE=bad'] }, undefined, rollsBack)
+    if (Image === 'app:1')
+      await assert.rejects(
+        shop.control.rollbackService({ id: 'shop_web', revision: 1 }),
+        /keeps the stored MODE/,
+      )
+    await shop.write((tx) => failUpdate(tx, shop.web, cause, { reason: 'in a test' }))
+    assert.deepEqual(shop.container, { Image: 'app:1', Env: ['MODE=good'] })
+    assert.match(shop.web.updateStatus?.message ?? '', /has restored the earlier value of MODE/)
   }
-  await assert.rejects(shop.control.rollbackService({ id: 'shop_web', revision: 1 }), /keeps the stored MODE/)
-  await shop.write((tx) => failUpdate(tx, shop.web, cause, { reason: 'in a test' }))
-  assert.deepEqual(shop.container.Env, ['MODE=good'])
+})
+
+test('former values stay within the limit, and only while the history needs them', async () => {
+  const shop = new Shop()
+  const countBytes = () =>
+    shop.store.view.variables
+      .list()
+      .flatMap(({ value, formerValues }) => [value, ...formerValues])
+      .join('').length
+  await shop.deploy({ Env: [`TEXT=${'x'.repeat(100_000)}`] })
+  for (const name of ['A', 'B', 'C']) {
+    for (let length = 30_000; length < 30_005; length++) await shop.set({ [name]: 'x'.repeat(length) })
+    await shop.set({ [name]: '' })
+    assert.ok(countBytes() <= 128 * 1024, `${countBytes()} bytes`)
+  }
+  await shop.set({ D: 'never deployed' })
+  await shop.set({ D: 'nor this' })
+  assert.deepEqual(shop.store.view.variables.get('shop/D')?.formerValues, [])
+})
+
+test('references that never end are refused', async () => {
+  const shop = new Shop()
+  const set = (set: Record<string, string>) =>
+    shop.control.changeVariables({ stack: 'shop', set, templates: Object.keys(set), remove: [] })
+  await assert.rejects(set({ A: '${B}', B: '${A}' }), /refers to itself/)
+  const doubling = Array.from({ length: 40 }, (_, at) => [`V${at + 1}`, `\${V${at}}\${V${at}}`])
+  await assert.rejects(set({ V0: 'x', ...Object.fromEntries(doubling) }), /limit of 128 KiB/)
+  assert.equal(shop.store.view.variables.size, 0)
 })
 
 test('an old migration does not run again because its password has changed', async () => {
@@ -169,7 +203,7 @@ for (const [place, using] of Object.entries(places)) {
     await shop.deploy(...using('old'))
     const before = shop.container
     await shop.deploy(...using('new'))
-    for (const rollBack of Object.values(rollbacks).slice(0, 3))
+    for (const rollBack of Object.values(rollbacks))
       await assert.rejects(rollBack(shop), new RegExp(`the replaced value of ${place} of shop_web,`))
     await shop.rollBack(true)
     assert.deepEqual(shop.container, before)

@@ -43,7 +43,7 @@ test('a port that gets another number keeps its address', async () => {
   await fixture.update(db, publishing('5433=127.0.0.1', 5433, 80))
 })
 
-test('a deployment needs the variables of the last one', async () => {
+test('a deployment without origins needs the variables of the last one', async () => {
   const fixture = new Fixture()
   const deploy = (key: string, variables: string[], names: string[], more: object = {}) => {
     const serviceName = `shop_${key}`
@@ -53,7 +53,7 @@ test('a deployment needs the variables of the last one', async () => {
     const stack = { networks: [], configs: [], secrets: [], dependencies: [], services, sources }
     return fixture.deployStack({ ...stack, unsetVariables: [{ serviceName, names }] }, more)
   }
-  const refusal = /had the variable PW, which is now unset/
+  const refusal = /would lose the variable PW, which had a value/
   await deploy('db', ['PW'], ['NEVER'])
   await assert.rejects(deploy('db', [], ['PW', 'NEVER'], { dryRun: true }), refusal)
   await assert.rejects(deploy('renamed', [], ['PW']), refusal)

@@ -1,0 +1,43 @@
+import { memoize } from '../../env/memoize.js'
+import { hidden } from '../access/visibility.js'
+import { distinctLength } from '../stacks/variables.js'
+
+const isWordCharacter = (char: string | undefined) => char !== undefined && /[\p{L}\p{N}]/u.test(char)
+
+/** Whether a text can hardly have this value by chance, as it can have `1` or `postgres`. */
+export const isUnmistakable = (value: string): boolean =>
+  value.length >= distinctLength && !/^[a-z]+$/.test(value)
+
+/** Replaces these values in a text. A short one is replaced only if it is no part of a longer word. */
+export function hideValues(text: string, values: readonly string[]): string {
+  const ranges: (readonly [start: number, end: number])[] = []
+  for (const value of listSpellings(values)) {
+    for (let at = text.indexOf(value); at >= 0; at = text.indexOf(value, at + value.length)) {
+      const end = at + value.length
+      const isInWord = isWordCharacter(text[at - 1]) || isWordCharacter(text[end])
+      if (value.length >= distinctLength || !isInWord) ranges.push([at, end])
+    }
+  }
+
+  let result = ''
+  let shownUntil = 0
+  for (const [start, end] of ranges.sort((a, b) => a[0] - b[0])) {
+    if (start >= shownUntil) result += text.slice(shownUntil, start) + hidden
+    shownUntil = Math.max(shownUntil, end)
+  }
+  return result + text.slice(shownUntil)
+}
+
+/** Each word costs a search through every text. */
+const maxWords = 1000
+
+/** A value may be part of a label's JSON. A command may have split it into words, and dropped its quotes. */
+const listSpellings = memoize((values: readonly string[]): ReadonlySet<string> => {
+  const filled = values.filter((value) => value !== '')
+  const inJson = filled.map((value) => JSON.stringify(value).slice(1, -1))
+  const words = filled
+    .filter((value) => /[\s"'\\]/.test(value))
+    .flatMap((value) => value.replaceAll(/["'\\]/g, '').split(/\s+/))
+    .filter(({ length }) => length > 3)
+  return new Set([...filled, ...inJson, ...words.slice(0, maxWords)])
+})
