@@ -36,6 +36,8 @@ export function refuseUnset({ path, positions, written, name, use }: UnsetUse): 
 
   const wholeArgument = new RegExp(`(^|[\\s"'=])\\$(\\{${name}\\}|${name})($|[\\s"'])`)
   if (!isCommand(path) || !wholeArgument.test(written)) return undefined
+  // A script that tests the variable, as in `[ -n "${NAME}" ]`, expects that it may be empty.
+  if (new RegExp(`(\\[|\\btest) (! )?-[nz] ["']?\\$\\{${name}\\}`).test(written)) return undefined
   return positions.error(
     `the variable ${name} is not set, which would leave an argument empty: set it. If it may be empty, write \${${name}:-}`,
     path,

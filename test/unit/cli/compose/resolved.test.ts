@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { parseDocuments } from '../../../../src/cli/compose/document.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
 import type { Environment } from '../../../../src/compose/keys/types.js'
+import type { Project } from '../../../../src/compose/project.js'
 import {
   cases,
   casesDirectory,
@@ -21,11 +22,17 @@ import { ProjectSize } from '../../../../src/compose/size.js'
 for (const one of cases) {
   test(`${one.name} is resolved as Docker Compose does`, () => {
     const recording: unknown = JSON.parse(readFileSync(join(recordingsDirectory, `${one.name}.json`), 'utf8'))
-    assert.deepEqual(differences(resolve(one), recording), [])
+    assert.deepEqual(differences(resolve(one).model, recording), [])
   })
 }
 
-function resolve({ name, files, envFiles, profiles, projectDirectory }: ComposeCase): unknown {
+test('no unset variable keeps one of these projects from being deployed', () => {
+  for (const { model, variables } of cases.map(resolve)) {
+    for (const key of Object.keys(model.services)) assert.doesNotThrow(() => variables.checkUnset(key))
+  }
+})
+
+function resolve({ name, files, envFiles, profiles, projectDirectory }: ComposeCase): Project {
   const absolute = (file: string) => posix.join(caseProjectDirectory, file)
   return loadProject({
     files: files.map(absolute),
@@ -35,7 +42,7 @@ function resolve({ name, files, envFiles, profiles, projectDirectory }: ComposeC
     ...(projectDirectory === undefined ? {} : { directory: absolute(projectDirectory) }),
     readFile: (path) =>
       readProjectFile(join(casesDirectory, name, posix.relative(caseProjectDirectory, path))),
-  }).model
+  })
 }
 
 const service = 'services:\n  web:\n    image: busybox\n'
