@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleDashboard } from '../dashboard/bundle.mjs'
 import { licencesOf } from './licences.mjs'
+import { resolveShellFiles, shellLoader } from './shell-files.mjs'
 
 const nativePackages = ['better-sqlite3', 'koffi']
 /** Packages that are not bundled. `@fastify/swagger-ui` has the pages at /docs. */
@@ -307,7 +308,7 @@ async function bundleProgram(directory, source, name, replies) {
 
 /** @returns {import('esbuild').BuildOptions} */
 function optionsOf(name, replies) {
-  const plugins = [requireOutsiders, joinFeatureParts(featureParts[name] ?? []), replies]
+  const plugins = [requireOutsiders, resolveShellFiles, joinFeatureParts(featureParts[name] ?? []), replies]
   return {
     bundle: true,
     metafile: true,
@@ -315,6 +316,7 @@ function optionsOf(name, replies) {
     format: 'esm',
     platform: 'node',
     target: 'node20',
+    loader: shellLoader,
     external: [...separatePackages, ...unusedPackages],
     plugins: name === 'skep' ? [omitHostPackages, ...plugins] : plugins,
     // For stack traces and debuggers.

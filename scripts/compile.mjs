@@ -6,6 +6,7 @@ import { argv } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundle } from './bundle.mjs'
+import { shellLoader } from './shell-files.mjs'
 
 /**
  * Bundles the programs unless they are newer than everything that goes into them.
@@ -24,17 +25,19 @@ export async function bundleChanged(out) {
 export async function compileChanged(out) {
   const sources = ['src', 'test', 'bench', 'dashboard/src']
     .flatMap(withContents)
-    .filter((path) => /\.(ts|json)$/.test(path) && !/\.d\.ts$|^test\/e2e\/api\/sdks\/typescript\//.test(path))
-  const outputOf = (path) => join(out, path.replace(/\.ts$/, '.js'))
+    .filter((path) => /\.(ts|json)$|^src\/.*\.sh$/.test(path))
+    .filter((path) => !/\.d\.ts$|^test\/e2e\/api\/sdks\/typescript\//.test(path))
+  const outputOf = (path) => join(out, path.replace(/\.ts$/, '.js').replace(/\.sh$/, '.sh.js'))
+  const changed = sources.filter((path) => changedAtMs(path) > changedAtMs(outputOf(path)))
   await build({
-    entryPoints: sources.filter((path) => changedAtMs(path) > changedAtMs(outputOf(path))),
+    entryPoints: changed.map((path) => (path.endsWith('.sh') ? { in: path, out: path } : path)),
     outdir: out,
     outbase: '.',
     format: 'esm',
     target: 'node20.19',
     sourcemap: true,
     sourcesContent: false,
-    loader: { '.json': 'copy' },
+    loader: { '.json': 'copy', ...shellLoader },
     logLevel: 'warning',
   })
   await bundleTypebox(join(out, 'node_modules/typebox'))
