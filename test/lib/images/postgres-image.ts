@@ -1,11 +1,20 @@
 // The users, paths and settings of the official images of PostgreSQL, from github.com/docker-library/postgres.
+import { execFileSync } from 'node:child_process'
 import { appendFileSync, chmodSync, chownSync, cpSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ImageConfig, ImageRoot } from './image.js'
 import { installConda, unpackDebs } from './packages.js'
 
 const entrypoint = join(process.cwd(), 'test/lib/images/app-images/postgres.sh')
-const modules = ['plpgsql', 'dict_snowball', 'libpqwalreceiver', 'amcheck', 'pg_walinspect']
+const modules = [
+  'plpgsql',
+  'dict_snowball',
+  'libpqwalreceiver',
+  'amcheck',
+  'pg_walinspect',
+  'pg_stat_statements',
+  'pgoutput',
+]
 const isProgram = (name: string) => /^(pg_.*|pgbench|postgres|initdb|psql|createdb|dropdb)$/.test(name)
 const homeOf = (major: number) => `/usr/lib/postgresql/${major}`
 
@@ -57,6 +66,9 @@ export function addPostgres(root: ImageRoot, version: string, scratch: string): 
   })
   mkdirSync(join(root.path, 'usr/share/zoneinfo'), { recursive: true })
   cpSync('/usr/lib/locale/C.utf8', join(root.path, 'usr/lib/locale/C.utf8'), { recursive: true })
+  const locales = join(unpackDebs(['locales'], join(scratch, 'locales')), 'usr/share/i18n')
+  const german = ['-i', 'de_DE', '-f', 'UTF-8', join(root.path, 'usr/lib/locale/de_DE.utf8')]
+  execFileSync('localedef', german, { env: { ...process.env, I18NPATH: locales } })
   // The clients of conda-forge look for the socket in /tmp.
   const sockets = "unix_socket_directories = '/var/run/postgresql, /tmp'\n"
   if (!isDebian) appendFileSync(join(root.path, share, 'postgresql.conf.sample'), sockets)

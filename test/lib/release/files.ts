@@ -72,7 +72,10 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/network/isolation/engines.soak.test.ts',
   'e2e/network/standalone.soak.test.ts',
   'e2e/orchestrator/problems.soak.test.ts',
+  'e2e/standby/broken-primary.soak.test.ts',
   'e2e/standby/life.soak.test.ts',
+  'e2e/standby/old-state.soak.test.ts',
+  'e2e/standby/past.soak.test.ts',
   'sim/cluster/failover.soak.test.ts',
   'sim/cluster/past-faults.soak.test.ts',
 ]
