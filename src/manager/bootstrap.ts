@@ -6,6 +6,7 @@ import type { NodeSpec } from '../model/spec/index.js'
 import { markVolumesUnconfirmed } from './policy/cluster-volumes.js'
 import { markDataUnconfirmed } from './data/locate.js'
 import type { Store, Tx } from '../store/store.js'
+import type { ManagerPart } from './part.js'
 
 /** The initial state that the first leader writes to a new cluster. */
 export interface NewCluster {
@@ -29,8 +30,13 @@ export interface Recovery {
  * Marks what the store says about volumes as unconfirmed, because it may be outdated. Runs on the first leader after a
  * recovery, before that leader acts on the store.
  */
-export async function completeRecovery(store: Store, { isFromBackup, finish }: Recovery): Promise<void> {
+export async function completeRecovery(
+  store: Store,
+  { isFromBackup, finish }: Recovery,
+  parts: readonly Pick<ManagerPart, 'afterRecovery'>[],
+): Promise<void> {
   await store.update((tx) => {
+    for (const part of parts) part.afterRecovery?.(tx)
     markVolumesUnconfirmed(tx, isFromBackup)
     if (!isFromBackup) return
     markDataUnconfirmed(tx)

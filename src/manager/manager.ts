@@ -426,7 +426,7 @@ export class Manager implements ManagerContext {
     try {
       const isMember = (nodeId: string) => this.members.has(nodeId)
       await bootstrap(this.env, this.store, this.#newCluster, this.#node, isMember)
-      if (this.#recovery !== undefined) await completeRecovery(this.store, this.#recovery)
+      if (this.#recovery !== undefined) await completeRecovery(this.store, this.#recovery, this.parts)
       this.#recovery = undefined
     } catch (error) {
       // Leadership was lost while initializing the cluster's objects. The next leader tries again.

@@ -31,6 +31,8 @@ import type { TryKey } from '../env/error-boundary.js'
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
+  /** Runs after a restore of the swarm or a forced new cluster, before any loop acts on a state that may be old. */
+  afterRecovery?(tx: Tx): void
   /** An extra check that helps decide whether a stack's deployment has worked. */
   readonly deploymentCheck?: DeploymentCheck
   /**

@@ -16,7 +16,7 @@ import { online } from './runner/sandbox.js'
  * `socket-activation`: systemd's tool that passes a socket to a program;
  * `nfs`: the kernel's NFS client and server; `arm64`: an emulator and a cross compiler; `amd64`: an emulator of this x86-64 machine;
  * `docker-py`: Docker's SDK for the system's Python; `compose-v1`: Debian's `docker-compose`;
- * `ssh`, `rpm`, `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
+ * `shellcheck`, `ssh`, `rpm`, `gpg`, `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
@@ -42,6 +42,7 @@ export type Need =
   | 'apt'
   | 'conda'
   | 'dnsmasq'
+  | 'shellcheck'
   | 'ssh'
   | 'rpm'
   | 'gpg'
@@ -176,6 +177,8 @@ function lacking(need: Need): string | undefined {
       return without('systemd-socket-activate')
     case 'dnsmasq':
       return without('dnsmasq')
+    case 'shellcheck':
+      return without('shellcheck')
     case 'ssh':
       return without('ssh', 'ssh-keygen')
     case 'rpm':

@@ -16,17 +16,25 @@ const LoginSchema = Type.Object({
   major: Type.Integer({ minimum: 1, maximum: 999 }),
 })
 
+/** Identifies the contents of the files that configure a server. */
+const Checksum = Type.String({ pattern: '^[0-9a-f]{1,32}$' })
+
 const OrderSchema = Type.Object({
   /** See `PairState.epoch`. */
   epoch: WholeNumber,
   /** The first three make a primary: of an existing one, of a standby, or of an empty directory. */
   role: Type.Enum(['primary', 'promote', 'create', 'standby']),
   sync: Type.Enum(['off', 'starting', 'on']),
-  /** When the label was added. A standby's files from an earlier pair may have another history than the primary's. */
+  /** When the label was added, or a restore has replaced the files. A standby with an earlier mark has another history. */
   pairedAtMs: WholeNumber,
   /** For a standby. Absent while no primary is known to run. */
   upstream: Type.Optional(
-    Type.Object({ address: Type.String({ pattern: '^[0-9a-f.:]{2,45}$' }), ...LoginSchema.properties }),
+    Type.Object({
+      address: Type.String({ pattern: '^[0-9a-f.:]{2,45}$' }),
+      ...LoginSchema.properties,
+      /** Set while the standby has other settings, and must fetch the primary's. */
+      settings: Type.Optional(Checksum),
+    }),
   ),
 })
 export type DatabaseOrder = Spec<typeof OrderSchema>
@@ -56,6 +64,26 @@ export const ReportSchema = Type.Object({
   /** Set if the user's settings let commits return without the standby. */
   isSyncOverridden: Type.Boolean(),
   login: Type.Optional(LoginSchema),
+  /** Set if a primary has committed a heartbeat since it lost the standby. A dying server loses it too, but commits none. */
+  isAlone: Type.Optional(Type.Boolean()),
+  /** A primary's recent heartbeats. `written`: it has committed one. `replayed`: its synchronous standby has one. */
+  heartbeat: Type.Optional(Type.Enum(['written', 'replayed'])),
+  /** Set if a standby has received nothing for several heartbeats. */
+  isStarved: Type.Optional(Type.Literal(true)),
+  isReplayPaused: Type.Optional(Type.Literal(true)),
+  /** Set if the server runs, but refuses the supervisor's login. */
+  isRefusing: Type.Optional(Type.Literal(true)),
+  isDiskFull: Type.Optional(Type.Literal(true)),
+  /** A role or database whose commits do not wait, such as `role reports`. */
+  asyncCommitter: Type.Optional(Type.String({ pattern: '^[\\w ?-]{1,80}$' })),
+  /** Absent if the container is from before cluster version 4. It then has no heartbeat either. */
+  settings: Type.Optional(Checksum),
+  /** The order by which these files, or those that they were cloned from, last became the primary's. */
+  reign: Type.Optional(Type.Object({ pairedAtMs: WholeNumber, epoch: WholeNumber })),
+  /** What a primary has that its standby does not get. */
+  unreplicated: Type.Optional(Type.Array(Type.Enum(['slots', 'unlogged']), { maxItems: 2 })),
+  /** Set if a standby runs with higher limits than its settings, because the primary still has those. */
+  hasRaisedLimits: Type.Optional(Type.Literal(true)),
   fault: Type.Optional(Type.String({ maxLength: maxTextLength })),
   keptPath: Type.Optional(Type.String({ maxLength: maxTextLength, pattern: '^/[\\w./-]+$' })),
 })

@@ -7,7 +7,18 @@ import type { Meta } from './meta.js'
 export interface StandbyPair extends Meta, PairState {
   /** What the replicas last reported about themselves. Only for the status. */
   readonly notes?: readonly ReplicaNote[]
+  /** Absent until the leader has first judged the heartbeats. */
+  readonly proof?: Proof | undefined
 }
+
+/**
+ * What the heartbeats of the last seconds have shown. Only `fresh` counts as protected, and lets a planned switch begin.
+ * - `no-commit`: the primary has committed none.
+ * - `no-replay`: no synchronous standby that answers has replayed one.
+ * - `no-room`: the standby's disk is full.
+ * - `other-settings`: the standby lacks the primary's latest configuration files.
+ */
+export type Proof = 'fresh' | 'no-commit' | 'no-replay' | 'no-room' | 'other-settings'
 
 export interface PairState {
   /** Grows with each change of the other fields. Orders and reports quote it, so that late ones have no effect. */
@@ -43,4 +54,8 @@ export interface ReplicaNote {
   readonly fault?: string
   /** The directory in the container with earlier databases whose commits the primary may lack. Absent if it has none. */
   readonly keptPath?: string
+  /** A role or database whose commits do not wait for the standby, such as `role reports`. */
+  readonly asyncCommitter?: string
+  /** What this primary has, and a switch would lose: replication slots, or the rows of unlogged tables. */
+  readonly unreplicated?: readonly ('slots' | 'unlogged')[]
 }

@@ -80,7 +80,13 @@ export interface Executor {
 /** Runs the containers of some tasks under a feature's own program, which decides when their server starts. */
 export interface ContainerSupervisor {
   supervises(task: AssignedTask): boolean
-  adapt(taskId: string, body: ContainerCreateBody, image: ImageInspect['Config']): ContainerCreateBody
+  /** @throws {TaskError} to reject the task, while the one that it would replace still runs. */
+  adapt(
+    task: AssignedTask,
+    body: ContainerCreateBody,
+    image: ImageInspect['Config'],
+    signal: AbortSignal,
+  ): Promise<ContainerCreateBody>
   /** Replaces the wait for the container's ports. Rejects if the signal aborts. */
   untilReady(taskId: string, signal: AbortSignal): Promise<void>
 }

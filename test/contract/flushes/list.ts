@@ -74,5 +74,4 @@ export const lookalikes: Readonly<Record<string, readonly string[]>> = {
   'worker/doctor/measure/disk.ts': ['handle.datasync()', "Facts['sync']"],
   'manager/scheduler/node-class.ts': ['nodeClass.sync()'],
   'features/standby/manager/decide.ts': ["PairState['sync']"],
-  'features/standby/worker/supervisor.ts': ["current_setting('fsync')"],
 }

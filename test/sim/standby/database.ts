@@ -40,6 +40,7 @@ export class Database {
   #order: DatabaseOrder | undefined
   #upstreamPassword: string | undefined
   #provenEpoch = 0
+  #reign: DatabaseReport['reign']
   #server: Server | undefined
 
   constructor(dice: Dice, events: DatabaseEvents) {
@@ -62,6 +63,9 @@ export class Database {
       isStreaming: silentSteps < timeoutSteps,
       provenEpoch: this.#provenEpoch,
       isSyncOverridden: false,
+      settings: '0',
+      ...(this.#reign && { reign: this.#reign }),
+      ...(phase === 'primary' && { heartbeat: silentSteps < timeoutSteps ? 'replayed' : 'written' }),
       ...(phase === 'primary' && { login: { port: 5432, password, major: 18 } }),
     }
   }
@@ -131,12 +135,13 @@ export class Database {
     upstream.silentSteps = server.silentSteps = 0
   }
 
-  #bePrimary({ epoch, role, sync }: DatabaseOrder): void {
+  #bePrimary({ epoch, role, sync, pairedAtMs }: DatabaseOrder): void {
     this.#upstreamPassword = undefined
     if (this.files === 'empty' && role === 'create') this.files = 'primary'
     if (this.files !== 'primary' && (this.files !== 'standby' || role !== 'promote')) return
     const server = this.#server
     if (server === undefined) return this.#startServer(sync !== 'off')
+    if (server.phase !== 'primary') this.#reign = { pairedAtMs, epoch }
     if (this.files === 'standby') {
       this.files = 'primary'
       this.timeline++

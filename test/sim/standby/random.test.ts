@@ -4,6 +4,7 @@ import { seeds } from '../seeds.js'
 import { StandbySimulation } from './simulation.js'
 
 const played = seeds(10, 2000)
+const lostCommit = /a standby that is behind|lacks an acknowledged commit|two primaries acknowledge/
 
 test(`no standby that is behind is promoted, and no two primaries acknowledge (${played.length} seeds from ${played[0]})`, async (t) => {
   const totals = { acknowledged: 0, promotions: 0 }
@@ -22,5 +23,11 @@ test(`no standby that is behind is promoted, and no two primaries acknowledge ($
 test('it fails if the primary goes on alone before Raft has stored that', async () => {
   await assert.rejects(async () => {
     for (let seed = 1; seed <= 500; seed++) await new StandbySimulation(seed, { goesAloneFirst: true }).run()
-  }, /a standby that is behind/)
+  }, lostCommit)
+})
+
+test('it fails if a recovered swarm trusts its old state', async () => {
+  await assert.rejects(async () => {
+    for (let seed = 1; seed <= 500; seed++) await new StandbySimulation(seed, { trustsOldState: true }).run()
+  }, lostCommit)
 })

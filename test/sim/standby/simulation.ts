@@ -1,9 +1,10 @@
-// Runs the leader's real standby loop against two modelled databases, through power cuts, partitions, drains, and
-// changes of the leader. Messages are late or lost, and a former leader goes on until it notices.
+// Runs the leader's real standby loop against two modelled databases, through power cuts, partitions, drains, changes
+// of the leader, and recoveries from an old state. Messages are late or lost, and a former leader goes on until it notices.
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import { sleep } from '../../../src/env/env.js'
 import { observeMs, standbyCalls } from '../../../src/features/standby/calls.js'
+import { doubtPairs } from '../../../src/features/standby/manager/recovery.js'
 import { createStandbyLoop } from '../../../src/features/standby/manager/standby-loop.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
@@ -20,6 +21,8 @@ import { Database, stepMs } from './database.js'
 const faultsMs = 120_000
 const recoveryMs = 120_000
 const nodeDownMs = 15_000
+/** A recovery takes a person longer than any order of the lost leader is on its way. */
+const operatorMs = 10_000
 const labels = { 'skep.standby': 'postgres' }
 
 interface Host {
@@ -41,10 +44,11 @@ interface Leader {
 }
 
 export class StandbySimulation {
-  readonly counts = { acknowledged: 0, promotions: 0 }
+  readonly counts = { acknowledged: 0, promotions: 0, recoveries: 0 }
   readonly #env: SimulatedEnv
   readonly #dice: Dice
   readonly #goesAloneFirst: boolean
+  readonly #trustsOldState: boolean
   readonly #hosts: readonly Host[]
   /** The committed entries of the Raft log. */
   readonly #entries: Parameters<Store['apply']>[1][] = []
@@ -55,6 +59,9 @@ export class StandbySimulation {
   #leader: Leader | undefined
   #isLinkCut = false
   #isCalm = false
+  #isRecovering = false
+  /** The log's length when the pair was first in sync. */
+  #firstSyncIndex: number | undefined
   #ids = 0
   /** The newest acknowledged commit. A log that has it has all earlier ones. */
   #newest:
@@ -62,11 +69,12 @@ export class StandbySimulation {
     | undefined
   #violation: string | undefined
 
-  /** @param goesAloneFirst breaks a rule on purpose, to show that the simulation can fail. */
-  constructor(seed: number, { goesAloneFirst = false } = {}) {
+  /** Each option breaks a rule on purpose, to show that the simulation can fail. */
+  constructor(seed: number, { goesAloneFirst = false, trustsOldState = false } = {}) {
     this.#env = new SimulatedEnv(seed)
     this.#dice = new Dice(seed)
     this.#goesAloneFirst = goesAloneFirst
+    this.#trustsOldState = trustsOldState
     const events = {
       onAcknowledge: (database: Database, position: number) => this.#noteAcknowledgement(database, position),
       onPromote: (database: Database) => {
@@ -129,7 +137,8 @@ export class StandbySimulation {
     if (timeline < (this.#newest?.timeline ?? 0)) this.#violation ??= 'two primaries acknowledge commits'
     this.#checkHasAll(database, 'a primary lacks an acknowledged commit')
     this.#newest = { position, id: log[position], timeline }
-    if (this.#pair?.sync !== 'on') return
+    if (this.#pair?.sync !== 'on' || this.#isRecovering) return
+    this.#firstSyncIndex ??= this.#entries.length
     for (const host of this.#hosts)
       this.#checkHasAll(host.database, 'a standby that is behind may be promoted')
   }
@@ -162,13 +171,33 @@ export class StandbySimulation {
     }
     const restartContainer = () => host.database.runs && host.database.start()
     const drain = () => forAWhile((isOn) => (host.isDrained = isOn))
-    dice.pick([cutLink, cutLeader, cutPower, splitSwarm, restartContainer, drain, () => this.#depose()])()
+    const changeLeader = () => (dice.chance(0.5) ? this.#depose() : this.#goBack())
+    dice.pick([cutLink, cutLeader, cutPower, splitSwarm, restartContainer, drain, changeLeader])()
+    // An old state does harm if the pair has changed since, and one replica is out of reach.
+    if (dice.chance(0.2)) this.#env.after(dice.between(5000, 20_000), () => this.#goBack(host))
+  }
+
+  /** Goes on without the last entries of the log, as a forced new cluster or a restore of the swarm does. */
+  #goBack(unreachable?: Host): void {
+    if (this.#leader === undefined || this.#firstSyncIndex === undefined) return
+    if (this.#isCalm || this.#isRecovering) return
+    for (const { runner } of this.#leaders) void runner.stop()
+    this.#leaders.clear()
+    this.#leader = undefined
+    this.#entries.length = Math.max(this.#firstSyncIndex, this.#entries.length - this.#dice.below(30))
+    this.#env.after(operatorMs, () => {
+      this.counts.recoveries++
+      const { cutFrom } = this.#elect(this.#trustsOldState ? () => undefined : doubtPairs)
+      if (unreachable === undefined) return
+      cutFrom.add(unreachable)
+      this.#env.after(this.#dice.between(2000, 20_000), () => cutFrom.clear())
+    })
   }
 
   /** @param unreachable the host that the next leader cannot reach for a while. */
   #depose(unreachable?: Host): void {
     const former = this.#leader
-    if (former === undefined) return
+    if (former === undefined || this.#isRecovering) return
     this.#leader = undefined
     this.#env.after(this.#dice.pick([0, 2000, 8000, 25_000]), () => {
       this.#leaders.delete(former)
@@ -182,7 +211,8 @@ export class StandbySimulation {
     })
   }
 
-  #elect(): Leader {
+  /** @param recover runs before the leader acts on its state. */
+  #elect(recover?: (tx: Tx) => void): Leader {
     const env = this.#env
     let index = this.#entries.length
     let committedAtMs = 0
@@ -206,7 +236,14 @@ export class StandbySimulation {
     const loop = createStandbyLoop({ readBarrier, getCallee: (nodeId) => this.#createCallee(leader, nodeId) })
     const leader: Leader = { store, runner: new LoopRunner(env, store, [loop]), cutFrom: new Set() }
     if (this.#goesAloneFirst) this.#goAloneFirst(leader)
-    leader.runner.start()
+    if (recover === undefined) leader.runner.start()
+    else {
+      this.#isRecovering = true
+      void store.update(recover).then(() => {
+        this.#isRecovering = false
+        leader.runner.start()
+      })
+    }
     this.#leaders.add(leader)
     return (this.#leader = leader)
   }

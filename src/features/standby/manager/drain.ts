@@ -12,5 +12,9 @@ export function forecastSwitch(view: View, task: Task): DepartureForecast | unde
   if (task.slot !== pair.primarySlot) return { outcome: 'wait', reason: 'its primary goes on without it' }
   if (!canTakeOver(pair)) return { outcome: 'be stranded', reason: 'its standby is not in sync' }
   const hostname = findPairHostname(view, pair.id, otherSlot(pair.primarySlot))
-  return { outcome: 'wait', reason: `its standby on ${hostname} takes over` }
+  const { unreplicated = [] } = pair.notes?.find(({ slot }) => slot === task.slot) ?? {}
+  const lost = unreplicated.map((kind) => lossTexts[kind]).join(' and ')
+  return { outcome: 'wait', reason: `its standby on ${hostname} takes over${lost && `, without ${lost}`}` }
 }
+
+const lossTexts = { slots: 'its replication slots', unlogged: 'the rows of its unlogged tables' }

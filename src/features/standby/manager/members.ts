@@ -2,13 +2,14 @@
 import { isDownOrRemoved } from '../../../manager/data/leases.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
 import type { LocalVolume, PairSlot, StandbyPair, Task } from '../../../model/objects.js'
+import { isOutOfService } from '../../../model/nodes/node-absence.js'
 import { hasStandby, otherSlot } from '../../../model/services/standby.js'
 import { isDead, isLive, isRunning, mayRun } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isUnconfirmed } from '../../../model/volumes/local-volumes.js'
 import type { View } from '../../../store/store.js'
 import type { DatabaseReport } from '../calls.js'
-import type { Members, PairMember } from './decide.js'
+import type { Members, PairMember } from './inputs.js'
 import { findPairService, findPairTask, listPairCopies } from './lookup.js'
 
 export type ReportOf = (taskId: string | undefined) => DatabaseReport | undefined
@@ -49,11 +50,20 @@ function isLockedBriefly(view: View, { lock, nodeId }: LocalVolume): boolean {
 }
 
 function describeTask(view: View, task: Task | undefined): PairMember['task'] {
-  if (task === undefined || !isLive(task) || isDead(task)) return 'leaving'
+  if (task === undefined || isDead(task)) return 'leaving'
+  if (!isLive(task)) return hasSuccessorOnNode(view, task) ? 'replaced' : 'leaving'
   // A task without a node either waits for its data's node, or has only just been created.
   if (task.nodeId === undefined) return task.status.err ? 'leaving' : 'starting'
   if (isDownOrRemoved(view, task.nodeId)) return 'leaving'
   return isRunning(task) || task.restart !== undefined ? 'running' : 'starting'
+}
+
+function hasSuccessorOnNode(view: View, { serviceId, slot, nodeId }: Task): boolean {
+  const node = view.nodes.get(nodeId)
+  if (node === undefined || isOutOfService(node)) return false
+  return view.tasks
+    .by('service', serviceId)
+    .some((other) => other.slot === slot && other.nodeId === nodeId && isLive(other))
 }
 
 /** Whether containers on different nodes reach each other in this network. */

@@ -29,8 +29,8 @@ import type { ReportOf } from './members.js'
 const slots = [1, 2] as const
 
 /** Whether the standby could take over now. Updates, drains and moves wait for that. */
-export function canTakeOver({ sync }: StandbyPair): boolean {
-  return sync === 'on'
+export function canTakeOver({ sync, proof }: StandbyPair): boolean {
+  return sync === 'on' && proof === 'fresh'
 }
 
 /** Gives the tasks and the copies their roles, from which the core builds DNS, the order of updates, and its advice. */

@@ -1,3 +1,4 @@
+import { isDownOrRemoved } from '../../../manager/data/leases.js'
 import {
   blameDownNode,
   problemId,
@@ -8,7 +9,7 @@ import {
   type Warning,
 } from '../../../manager/problems/problem.js'
 import { isOutOfService } from '../../../model/nodes/node-absence.js'
-import type { Service, StandbyPair } from '../../../model/objects.js'
+import type { Service, StandbyPair, Task } from '../../../model/objects.js'
 import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { hasStandby } from '../../../model/services/standby.js'
 import { isServing } from '../../../model/tasks/task-predicates.js'
@@ -28,7 +29,7 @@ function findUnprotected(view: View, pair: StandbyPair): readonly Problem[] {
   const { id: name, generation } = pair
   const reason = explainUnprotected(view, pair)
   if (reason === undefined) return []
-  const isDown = awaitsPrimary(view, pair)
+  const isDown = pair.isUnconfirmed === true || awaitsPrimary(view, pair)
   const nodeIds = ([1, 2] as const).flatMap((slot) =>
     listPairCopies(view, name, slot).map(({ nodeId }) => nodeId),
   )
@@ -38,7 +39,7 @@ function findUnprotected(view: View, pair: StandbyPair): readonly Problem[] {
       topic: problemId('unprotected', name),
       kind: 'unprotected',
       text: `${name} ${isDown ? 'is down' : 'would not survive the loss of a server'}, because ${reason}`,
-      remedies: isDown ? [giveUpPrimary, suggestLogs(name)] : [suggestLogs(name)],
+      remedies: [...(isDown ? suggestGivingUp(view, pair) : []), suggestLogs(name)],
       services: [name],
       ...blameDownNode(view, nodeIds),
     },
@@ -49,11 +50,25 @@ function findUnprotected(view: View, pair: StandbyPair): readonly Problem[] {
 function awaitsPrimary(view: View, { id, sync, primarySlot, generation, isPromoting }: StandbyPair): boolean {
   if (generation === 0 || sync === 'on' || isPromoting) return false
   const primary = findPairTask(view, id, primarySlot)
-  return primary === undefined || !isServing(primary) || isOutOfService(view.nodes.get(primary.nodeId))
+  return !isPresent(view, primary) || !isServing(primary)
 }
 
-const giveUpPrimary: Remedy = {
-  text: "The standby may lack commits, so it waits for the primary. If its data is gone for good, give that volume up with 'skep volume forget', and the standby takes over.",
+const isPresent = (view: View, task: Task | undefined): task is Task =>
+  task?.nodeId !== undefined && !isOutOfService(view.nodes.get(task.nodeId))
+
+/** Offers to give up only a replica whose node is away, because any other may just be starting. */
+function suggestGivingUp(view: View, { id, primarySlot, isUnconfirmed }: StandbyPair): readonly Remedy[] {
+  const awaited = isUnconfirmed ? ([1, 2] as const) : [primarySlot]
+  return awaited
+    .flatMap((slot) => listPairCopies(view, id, slot).slice(0, 1))
+    .filter((copy) => copy.isMismatched || isDownOrRemoved(view, copy.nodeId))
+    .flatMap(({ source, hostname }) => [
+      { text: 'Bring that replica back, because the other one may lack its last commits.' },
+      {
+        text: 'If its data is gone for good, let the other replica go on without those commits.',
+        command: argv('skep volume forget', source, { '--node': hostname }),
+      },
+    ])
 }
 
 const suggestLogs = (name: string): Remedy => ({

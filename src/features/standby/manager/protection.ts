@@ -34,8 +34,10 @@ export function describePair({ view, hasLeader }: ProblemFacts, service: Service
 
 /** Says why the loss of either node would stop the database's writes. Undefined if it is protected. */
 export function explainUnprotected(view: View, pair: StandbyPair): string | undefined {
-  const { id, generation, primarySlot, isPromoting, sync } = pair
+  const { id, generation, primarySlot, isPromoting, sync, proof } = pair
   if (generation === 0) return 'it waits until both replicas have started, and at most one has a database'
+  if (pair.isUnconfirmed)
+    return "the swarm's state went back, and Skep must see both replicas to know which has the newest commits"
   const standbySlot = otherSlot(primarySlot)
   const describe = (role: string, slot: PairSlot) => {
     const hostname = findPairHostname(view, id, slot)
@@ -49,7 +51,14 @@ export function explainUnprotected(view: View, pair: StandbyPair): string | unde
     if (trouble !== undefined) return `${describe(role, slot)} ${trouble}`
   }
   if (isPromoting) return `${describe('standby', primarySlot)} is taking over`
-  if (sync !== 'on') return `${describe('standby', standbySlot)} is not in sync yet`
+  const [primary, standby] = [describe('primary', primarySlot), describe('standby', standbySlot)]
+  if (proof === 'no-commit') return `${primary} has committed no heartbeat: its disk or its server may hang`
+  if (sync !== 'on') return `${standby} is not in sync yet`
+  if (proof === 'other-settings') return `${standby} does not have the primary's settings yet`
+  if (proof !== 'fresh') return `${standby} has not replayed the last heartbeats`
+  const { asyncCommitter } = pair.notes?.find(({ slot }) => slot === primarySlot) ?? {}
+  if (asyncCommitter !== undefined)
+    return `the commits of ${asyncCommitter} do not wait for the standby: reset its synchronous_commit`
   return explainMissingQuorum(view, pair)
 }
 

@@ -10,10 +10,12 @@ import { parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { Tx, View } from '../../../store/store.js'
 import { standbyCalls, type DatabaseReport } from '../calls.js'
 import { createPair } from './admit.js'
-import { decide, missesPrimary, planOrder } from './decide.js'
+import { decide, missesPrimary } from './decide.js'
 import { findPairService, findPairTask, listPairCopies } from './lookup.js'
-import { listSupervisedTasks, readMembers } from './members.js'
+import { listSupervisedTasks, readMembers, type ReportOf } from './members.js'
+import { planOrder } from './orders.js'
 import { adoptOldCopy, retireStandby, writeRoles } from './pairs.js'
+import { buildNoteFields, judgeProof } from './proof.js'
 
 const retryMs = 250
 /** A container takes a moment to report an order that it has got. */
@@ -129,12 +131,8 @@ export function createStandbyLoop(manager: Pick<ManagerContext, 'getCallee' | 'r
     function advance(tx: Tx, stored: StandbyPair): void {
       const { id } = stored
       const next = decide(stored, readMembers(tx, stored, reportOf), measureMissedMs(tx, stored))
-      const pair = next === undefined ? stored : tx.update('standbyPairs', id, next)
       if (next !== undefined) env.log.info({ service: id, ...next }, 'changing the state of a standby')
-      const notes = slots.flatMap((slot) =>
-        buildNote(tx, pair, slot, reportOf(findPairTask(tx, id, slot)?.id)),
-      )
-      if (!isDeepStrictEqual(notes, pair.notes ?? [])) tx.update('standbyPairs', id, { notes })
+      const pair = noteHealth(tx, next === undefined ? stored : tx.update('standbyPairs', id, next), reportOf)
       writeRoles(tx, pair, reportOf)
       adoptOldCopy(tx, pair)
     }
@@ -190,25 +188,19 @@ function ignoreSwarmError(error: unknown): undefined {
   throw error
 }
 
-/** Kept files stay in the note while their node is away. */
-function buildNote(
-  view: View,
-  pair: StandbyPair,
-  slot: PairSlot,
-  report: DatabaseReport | undefined,
-): ReplicaNote[] {
-  const known =
-    listPairCopies(view, pair.id, slot).length > 0
-      ? pair.notes?.find((note) => note.slot === slot)
-      : undefined
-  const isOverridden = report?.isSyncOverridden === true
-  const fields = fieldGroup({
-    isCloning: report?.server === 'cloning' || undefined,
-    fault: isOverridden ? overriddenText : report?.fault,
-    keptPath: (report ?? known)?.keptPath,
-  })
-  return fields === undefined ? [] : [{ slot, ...fields }]
+/** Stores what the replicas report, for the status and for planned switches. */
+function noteHealth(tx: Tx, pair: StandbyPair, reportOf: ReportOf): StandbyPair {
+  const members = readMembers(tx, pair, reportOf)
+  // A stop ends the heartbeats, so the proof from before it decides whether the standby takes over.
+  const proof = members.primary.task === 'replaced' ? pair.proof : judgeProof(members)
+  const notes = slots.flatMap((slot) => buildNote(tx, pair, slot, reportOf))
+  if (proof === pair.proof && isDeepStrictEqual(notes, pair.notes ?? [])) return pair
+  return tx.update('standbyPairs', pair.id, { proof, notes })
 }
 
-const overriddenText =
-  'its commits are not safe: remove your settings of fsync, synchronous_commit and synchronous_standby_names'
+function buildNote(view: View, pair: StandbyPair, slot: PairSlot, reportOf: ReportOf): ReplicaNote[] {
+  const hasData = listPairCopies(view, pair.id, slot).length > 0
+  const known = hasData ? pair.notes?.find((note) => note.slot === slot) : undefined
+  const fields = buildNoteFields(reportOf(findPairTask(view, pair.id, slot)?.id), known)
+  return fields === undefined ? [] : [{ slot, ...fields }]
+}

@@ -2,7 +2,9 @@ import { SwarmError } from '../../../model/errors.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import { taskName } from '../../../model/objects.js'
 import { hasStandby } from '../../../model/services/standby.js'
-import { isDead } from '../../../model/tasks/task-predicates.js'
+import type { AssignedTask } from '../../../model/tasks/assigned-task.js'
+import { isDead, isRunning } from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import { handle } from '../../../wire/rpc/index.js'
 import type { NewWorkerPart } from '../../../worker/agent/part.js'
 import { EngineApi } from '../../../worker/engine/api.js'
@@ -11,6 +13,7 @@ import { observeMs, standbyCalls, type DatabaseReport } from '../calls.js'
 import { callSupervisor, formatOrder, withSupervisor } from './container.js'
 import { Observer } from './observer.js'
 import { handlePromotion } from './promotion.js'
+import { checkCapabilities, checkDatabase } from './preflight.js'
 
 /** The worker's side of `skep.standby`. It decides nothing, and only passes reports and orders on. */
 export const standbyOnWorker: NewWorkerPart = (context) => {
@@ -35,6 +38,15 @@ export const standbyOnWorker: NewWorkerPart = (context) => {
     return observer
   }
 
+  /** Returns the task without the label that serves this slot's database. */
+  function findPlainPredecessor({ serviceId, slot }: AssignedTask): AssignedTask | undefined {
+    return [...tasks()]
+      .filter(({ task, status }) => isRunning({ status }) && task.desiredState <= TaskState.Running)
+      .map(({ task }) => task)
+      .filter((task) => task.serviceId === serviceId && task.slot === slot)
+      .find((task) => !hasStandby(task.serviceAnnotations.labels))
+  }
+
   return {
     calls: () => [
       handlePromotion(context),
@@ -53,7 +65,13 @@ export const standbyOnWorker: NewWorkerPart = (context) => {
     ],
     supervisor: {
       supervises: (task) => hasStandby(task.serviceAnnotations.labels),
-      adapt: withSupervisor,
+      async adapt(task, body, image, signal) {
+        checkCapabilities(body, image)
+        const plain = findPlainPredecessor(task)
+        const variables = [...(image?.Env ?? []), ...(body.Env ?? [])]
+        if (plain !== undefined) await checkDatabase(env, api, taskName(plain), variables, signal)
+        return withSupervisor(task.id, body, image)
+      },
       async untilReady(taskId, signal) {
         const observer = getObserver(taskId)
         await observer.changes.until(() => isReady(observer.report), signal)

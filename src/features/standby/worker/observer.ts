@@ -5,7 +5,9 @@ import { sleep, type Env } from '../../../env/env.js'
 import type { EngineApi } from '../../../worker/engine/api.js'
 import { execInContainer } from '../../../worker/engine/exec.js'
 import type { DatabaseReport } from '../calls.js'
-import { callSupervisor, parseObservation, type Observation } from './container.js'
+import { callSupervisor } from './container.js'
+import { Heartbeats } from './heartbeat.js'
+import { parseObservation, type Observation } from './observation.js'
 
 const maxLineLength = 4096
 const retryMs = 200
@@ -22,6 +24,7 @@ export class Observer {
   readonly #api: EngineApi
   readonly #container: string
   #last: Observation | undefined
+  #heartbeats = new Heartbeats()
   #silence: 'unresponsive' | 'paused' | undefined
   #cancelTimer: (() => void) | undefined
 
@@ -41,6 +44,7 @@ export class Observer {
       if (this.#last !== undefined) failures = 1
       this.#cancelTimer?.()
       this.#last = undefined
+      this.#heartbeats = new Heartbeats()
       this.#publish()
       await sleep(this.#env, Math.min(failures, 10) * retryMs, signal).catch(() => undefined)
     }
@@ -70,6 +74,7 @@ export class Observer {
       this.#awaitPulse(signal)
     }
     this.#last = observation
+    this.#heartbeats.note(observation, this.#env.monotonicMs())
     this.#publish()
   }
 
@@ -99,7 +104,10 @@ export class Observer {
   }
 
   #publish(): void {
-    let report = this.#last?.report
+    let report: DatabaseReport | undefined = this.#last && {
+      ...this.#last.report,
+      ...this.#heartbeats.judge(this.#env.monotonicMs()),
+    }
     if (report && this.#silence && answersQueries(report))
       report = { ...report, server: this.#silence, isStreaming: false }
     if (isDeepStrictEqual(report, this.report)) return

@@ -68,7 +68,8 @@ export class ContainerCreation {
 
       const accepted = await acceptOfferedVolumes(this.#container.host.api, task, Image, signal)
       const plain = await this.#prepareCreateBody(withAcceptedVolumes(task, accepted), files, Image, signal)
-      const body = this.#container.dependencies.supervisor?.adapt(task.id, plain, details?.Config) ?? plain
+      const { supervisor } = this.#container.dependencies
+      const body = (await supervisor?.adapt(task, plain, details?.Config, signal)) ?? plain
       try {
         const limited = await this.#container.host.logLimits.apply(body, signal, task.origin?.logLimitBytes)
         const isPodman = this.#container.host.api.engine.kind === 'podman'

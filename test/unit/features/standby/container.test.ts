@@ -1,17 +1,12 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { DatabaseOrder } from '../../../../src/features/standby/calls.js'
-import {
-  formatOrder,
-  parseObservation,
-  withSupervisor,
-} from '../../../../src/features/standby/worker/container.js'
-import { supervisorScript } from '../../../../src/features/standby/worker/supervisor.js'
+import { formatOrder, withSupervisor } from '../../../../src/features/standby/worker/container.js'
+import { parseObservation } from '../../../../src/features/standby/worker/observation.js'
+import { checkCapabilities } from '../../../../src/features/standby/worker/preflight.js'
+import { supervisorScript } from '../../../../src/features/standby/worker/supervisor/script.js'
 import { check, joined, seeded, textOf } from '../../../lib/properties.js'
 
 const token = 'a'.repeat(32)
@@ -21,18 +16,35 @@ test('the supervisor is valid shell', () => {
   assert.equal(spawnSync('sh', ['-n'], { input: supervisorScript, encoding: 'utf8' }).stderr, '')
 })
 
-test("a primary proves its standby also if kill accepts an empty argument, as BusyBox's does", (t) => {
-  const dir = mkdtempSync(join(tmpdir(), 'skep-supervisor-'))
-  t.after(() => rmSync(dir, { recursive: true }))
-  const pass = `kill() { [ -z "$2" ]; }; read_pid_file() { :; }; prove_sync() { echo proving; }
-    publish proven 0; publish server '1 f t 0/0 t t'
-    child=1 phase=primary login=known sync=starting epoch=2 prover=''
-    be_primary; wait`
-  const { stdout, stderr } = spawnSync('sh', ['-c', supervisorScript, 'supervisor', 'eval', pass], {
-    encoding: 'utf8',
-    env: { ...process.env, SKEP_STANDBY_DIR: dir },
-  })
-  assert.equal(stdout + stderr, 'proving\n')
+const runShell = (script: string, input = '') =>
+  spawnSync('sh', ['-c', supervisorScript, 'supervisor', 'eval', script], { encoding: 'utf8', input })
+
+test("no process runs under an empty ID, for which BusyBox's kill succeeds", () => {
+  assert.deepEqual([runShell("is_running ''").status, runShell('is_running $$').status], [1, 0])
+})
+
+test("a former primary's heartbeats are no commits that need keeping", () => {
+  const record = (kind: string, tx: number, text: string) =>
+    `rmgr: ${kind} len (rec/tot):     55/    55, tx:        ${tx}, lsn: 0/03000060, prev 0/03000028, desc: ${text}\n`
+  const beat = (tx: number) =>
+    record('LogicalMessage', tx, 'MESSAGE transactional, prefix "skep"; payload (0 bytes): ')
+  const insert = (tx: number) => record('Heap', tx, 'INSERT off 1 flags 0x00')
+  const commit = (tx: number) => record('Transaction', tx, 'COMMIT 2027-01-10 01:29:18.598000 UTC')
+  const judge = (...records: string[]) => runShell('find_commits nothing', records.join('')).stdout.trim()
+  assert.equal(judge(), 'nothing')
+  assert.equal(judge(beat(7), insert(8), commit(7)), 'no-commits')
+  assert.equal(judge(beat(7), commit(7), commit(8)), 'commits')
+  assert.equal(judge(beat(7), insert(7), commit(7)), 'commits')
+  assert.equal(judge(insert(7), beat(7), commit(7)), 'commits')
+})
+
+test("root needs access to the server's files, and other users have it", () => {
+  const check = (HostConfig: object, User = '') =>
+    checkCapabilities({ Image: 'postgres', User, HostConfig }, image)
+  assert.throws(() => check({ CapDrop: ['ALL'], CapAdd: ['CAP_CHOWN'] }), /without DAC_OVERRIDE, FOWNER: add/)
+  assert.throws(() => check({ CapDrop: ['chown'] }, 'root:root'), /without CHOWN: add/)
+  check({ CapDrop: ['ALL'] }, 'postgres')
+  check({ CapDrop: ['NET_RAW'] })
 })
 
 test("the supervisor gets the command that the engine would have run, and finds the server's options", () => {
@@ -50,6 +62,7 @@ test("the supervisor gets the command that the engine would have run, and finds 
     'SKEP_COMMAND_WORDS=1',
     'SKEP_USER_CONFIG=/etc/pg.conf',
   ])
+  assert.equal(adapt({ Cmd: ['postgres', '-D', '/etc/pg'] })[2], 'SKEP_USER_CONFIG=/etc/pg/postgresql.conf')
   assert.deepEqual(adapt({ Entrypoint: ['tini', '--', 'postgres', '-N', '9'] }), [
     'tini -- postgres -N 9',
     'SKEP_COMMAND_WORDS=3',
@@ -73,6 +86,7 @@ test('a report repeats the order that the container has', () => {
   const orders: readonly DatabaseOrder[] = [
     { epoch: 3, pairedAtMs: 5, role: 'promote', sync: 'off' },
     { epoch: 4, pairedAtMs: 5, role: 'standby', sync: 'on', upstream },
+    { epoch: 4, pairedAtMs: 5, role: 'standby', sync: 'on', upstream: { ...upstream, settings: token } },
   ]
   for (const order of orders)
     assert.deepEqual(

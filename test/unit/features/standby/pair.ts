@@ -52,7 +52,7 @@ export async function createPair() {
   /** Changes the pair as the feature's loop would. */
   const change = (patch: Patch<StandbyPair>) =>
     fixture.write((tx) => writeRoles(tx, tx.update('standbyPairs', 'db', patch), () => undefined))
-  await change({ generation: 2, primarySlot: 2, sync: 'on' })
+  await change({ generation: 2, primarySlot: 2, sync: 'on', proof: 'fresh' })
   const { view } = fixture.store
   const listCopies = () =>
     view.localVolumes.list().map(({ nodeId, users, state }) => `${nodeId} ${state?.kind ?? users[0]}`)
