@@ -50,7 +50,6 @@ export class Database {
     this.#cluster = cluster
     this.manager = cluster.node(1)
     t.after(async () => {
-      if (t.passed !== true) console.log(await this.describe())
       await this.manager.docker.ok(`stack rm ${this.stack}`)
       rmSync(this.#directory, { recursive: true })
     })
@@ -116,7 +115,7 @@ export class Database {
   /** Waits until clients can write, and checks that all acknowledged rows are there. */
   async assertWritable(password?: string): Promise<void> {
     const query = 'update rows set id = id; select count(*) from rows'
-    assert.equal(await eventually('a write', () => this.sql(query, undefined, password)), `${this.#rows}`)
+    assert.equal(await this.#until('a write', () => this.sql(query, undefined, password)), `${this.#rows}`)
   }
 
   async readStatus() {
@@ -131,7 +130,7 @@ export class Database {
 
   /** @param after waits for a later primary than the one of this generation. */
   untilProtected(after = 0) {
-    return eventually('a protected database', async () => {
+    return this.#until('a protected database', async () => {
       const { pair = assert.fail('no standby') } = await this.readStatus()
       assert.ok(pair.isProtected, pair.reason)
       assert.ok(pair.generation > after, 'no switch')
@@ -145,19 +144,24 @@ export class Database {
   }
 
   async untilUnprotected(reason: RegExp): Promise<void> {
-    await eventually(`the reason ${reason}`, async () => {
+    await this.#until(`the reason ${reason}`, async () => {
       assert.match((await this.readStatus()).pair?.reason ?? 'protected', reason)
       return true
     })
   }
 
   async untilFailover(from: number): Promise<void> {
-    await eventually('a failover', async () => ((await this.readStatus()).pair?.generation ?? 0) > from)
+    await this.#until('a failover', async () => ((await this.readStatus()).pair?.generation ?? 0) > from)
   }
 
-  async describe(): Promise<string> {
-    const status = await this.tryRun('status')
-    const logs = await this.tryRun('logs', '--tail', '25', 'db')
-    return `${status.stdout}${logs.stdout}${logs.stderr}`
+  /** Adds the status and the replicas' logs to a failure. */
+  async #until<T>(what: string, attempt: () => Promise<T | false>): Promise<T> {
+    try {
+      return await eventually(what, attempt)
+    } catch (cause) {
+      const status = await this.tryRun('status')
+      const logs = await this.tryRun('logs', '--tail', '25', 'db')
+      throw new Error(`${status.stdout}${logs.stdout}${logs.stderr}`, { cause })
+    }
   }
 }
