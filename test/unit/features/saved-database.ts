@@ -204,7 +204,8 @@ export class SavedDatabase {
   #inspect(nodeId: string, names: readonly VolumeName[]) {
     return names.map((name) => {
       const { marker } = findCopy(this.view, name, nodeId) ?? {}
-      return { isLocal: true, exists: marker !== undefined, hasFiles: marker !== undefined, marker }
+      if (marker === undefined) return { isLocal: true, exists: false }
+      return { isLocal: true, exists: true, hasFiles: true, marker }
     })
   }
 }

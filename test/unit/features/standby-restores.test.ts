@@ -128,6 +128,17 @@ test('a rebuild restores only the primary, and frees the standby from its lost v
   assert.deepEqual(listCopies(), ['node1 old', 'node2 old', 'node3 db.2'])
 })
 
+test("a rebuild needs no consent on an empty host that has the identity of the standby's node", async (t) => {
+  const { db, listCopies } = await setUp(t)
+  await db.write((tx) => {
+    for (const { id } of tx.localVolumes.list())
+      tx.update('localVolumes', id, { state: toUnconfirmedState(), marker: undefined })
+    tx.remove('nodes', 'node2')
+  })
+  await db.restore({ replica: 'db.2' })
+  assert.deepEqual(listCopies(), ['node1 db.2', 'node2 old'])
+})
+
 test('a restore waits for the cluster version whose leaders know it', async (t) => {
   const { db } = await setUp(t)
   await db.write((tx) => tx.update('clusters', requireCluster(tx).id, { clusterVersion: 3 }))

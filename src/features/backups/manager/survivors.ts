@@ -51,7 +51,9 @@ function findSurvivingStandby(
   const standby = findStandby(view, replica)
   const mirror = standby === undefined ? undefined : findReplicaCopy(view, standby, volumeKey(copy))
   const response = responses.find(({ node }) => node.id === mirror?.nodeId)
-  if (response === undefined || response.facts?.hasFiles === false) return undefined
+  if (response === undefined) return undefined
+  // In a rebuild, an empty host may have the identity of the standby's node.
+  if (response.facts !== undefined && response.facts.hasFiles !== true) return undefined
   const command = argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) })
   return {
     fact: `the standby on ${getHostname(response.node)} may have newer rows`,
