@@ -2,7 +2,8 @@
 // client: Docker's CLI edits the current spec, while an SDK replaces all labels with those that its caller names.
 import type { FastifyRequest } from 'fastify'
 import { checkVersion } from '../../manager/control/lookup.js'
-import { badLabel } from '../../model/labels/index.js'
+import { isHookLabel } from '../../model/labels/hooks.js'
+import { badLabel, labelDefinitions } from '../../model/labels/index.js'
 import type { LabelName } from '../../model/labels/table.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import type { Service } from '../../model/objects.js'
@@ -13,34 +14,44 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { belongsToSkepDeploy, isDockerCli, isStackDeploy, stackDeployRefusal } from '../stack-deploy.js'
 
-interface Protection {
-  readonly label: LabelName
+/** What is known about the loss of one label. */
+interface Loss {
   /** Completes "so that …". */
-  readonly harm: string
-  /** Whether a spec still has what the label protects. */
-  readonly isNeeded: (spec: ServiceSpec) => boolean
+  readonly harm?: string
+  /** Whether a spec still has what the label is about. Default: true. */
+  readonly isNeeded?: (spec: ServiceSpec, before: ServiceSpec) => boolean
 }
 
-const protections: readonly Protection[] = [
-  {
-    label: 'skep.publish-addr',
-    harm: 'its ports open at all addresses',
-    isNeeded: ({ EndpointSpec }) => (EndpointSpec?.Ports ?? []).length > 0,
-  },
-  {
-    label: 'skep.http.allow',
-    harm: 'its site admits all addresses',
-    isNeeded: ({ Labels }) => isSite(Labels),
-  },
-  { label: 'skep.http.auth', harm: 'its site needs no password', isNeeded: ({ Labels }) => isSite(Labels) },
-  {
-    label: 'skep.api',
-    harm: 'its Docker socket gives full access',
-    isNeeded: ({ TaskTemplate }) =>
-      (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(({ Source = '' }) => isDockerSocket(Source)),
-  },
-  { label: 'skep.network-mode', harm: 'its traffic bypasses the other service', isNeeded: () => true },
-]
+const getImage = ({ TaskTemplate }: ServiceSpec) => TaskTemplate?.ContainerSpec?.Image
+
+const losses: ReadonlyMap<string, Loss> = new Map<LabelName, Loss>([
+  [
+    'skep.publish-addr',
+    {
+      harm: 'its ports open at all addresses',
+      isNeeded: ({ EndpointSpec }) => (EndpointSpec?.Ports ?? []).length > 0,
+    },
+  ],
+  ['skep.http.allow', { harm: 'its site admits all addresses', isNeeded: ({ Labels }) => isSite(Labels) }],
+  ['skep.http.auth', { harm: 'its site needs no password', isNeeded: ({ Labels }) => isSite(Labels) }],
+  [
+    'skep.api',
+    {
+      harm: 'its Docker socket gives full access',
+      isNeeded: ({ TaskTemplate }) =>
+        (TaskTemplate?.ContainerSpec?.Mounts ?? []).some(({ Source = '' }) => isDockerSocket(Source)),
+    },
+  ],
+  ['skep.network-mode', { harm: 'its traffic bypasses the other service' }],
+  ['skep.image', { isNeeded: (spec, before) => getImage(spec) === getImage(before) }],
+])
+
+/** Every setting in the table of labels is guarded, so a new label is too. */
+function isNeeded(label: string, spec: ServiceSpec, before: ServiceSpec): boolean {
+  const definition = labelDefinitions.get(label)
+  if (definition === undefined || definition.isInternal) return false
+  return losses.get(label)?.isNeeded?.(spec, before) ?? true
+}
 
 /**
  * @param version the version of the service that the client has read.
@@ -75,12 +86,18 @@ export function checkDroppedLabels(
   const isDeliberate = isStackDeploy(request)
     ? service.compose === undefined
     : isDockerCli(request) || onlyRemoves
-  const lost = protections.find(({ label, isNeeded }) => dropped.includes(label) && isNeeded(spec))
-  if (isDeliberate || lost === undefined) return
-  const { label, harm } = lost
-  const remedy = isStackDeploy(request) ? 'Add it under deploy.labels' : 'Send all labels that it has'
+  const lost = dropped.filter((label) => isNeeded(label, spec, service.spec))
+  const [first] = lost
+  if (isDeliberate || first === undefined) return
+
+  const settings = lost.map((label) => (isHookLabel(label) ? label : `${label}=${before[label]}`))
+  const harms = lost.flatMap((label) => losses.get(label)?.harm ?? [])
+  const consequence = harms.length === 0 ? '' : `, so that ${harms.join(', and ')}`
+  const [pronoun, noun] = lost.length === 1 ? ['it', 'that label'] : ['them', 'those labels']
+  const remedy = isStackDeploy(request) ? `Add ${pronoun} under deploy.labels` : 'Send all labels that it has'
+  const removal = argv('docker service update', ...lost.map((label) => ({ '--label-rm': label })), name)
   throw badLabel(
-    label,
-    `this update drops ${label}=${before[label]} from ${name}, so that ${harm}. ${remedy}, or first remove that label alone, as in ${quoteCommand(argv('docker service update --label-rm', label, name))}`,
+    first,
+    `this update drops ${settings.join(', ')} from ${name}${consequence}. ${remedy}, or first remove ${noun} alone, as in ${quoteCommand(removal)}`,
   )
 }

@@ -173,7 +173,8 @@ const lostSchedule: Guard = {
       // `Service.update` fails for every job, because it sends the default update config.
       scene.python(`job = client.services.get('${scene.name}_purge')
 spec = job.attrs['Spec']
-client.api.update_service(job.id, job.version, spec['TaskTemplate'], job.name, {}, spec['Mode'])`),
+del spec['Labels']['skep.cron']
+client.api.update_service(job.id, job.version, spec['TaskTemplate'], job.name, spec['Labels'], spec['Mode'])`),
     api: (scene) => scene.api('POST', `/skep/v1/stacks/${scene.name}`, purge({})),
     async skep(scene) {
       await succeeds(scene.skep('deploy'))
