@@ -10,7 +10,7 @@ import { toHook } from './hooks.js'
 import { withLocalDataLabels } from './local-data.js'
 import { omitUndefined, undefinedIfEmpty } from './present.js'
 
-/** The labels that say what a service's mounts are, and on which nodes it can run. */
+/** The labels that say what a service's mounts are, on which nodes it can run, and what confines it. */
 const inheritedLabels = [
   stackLabel,
   'skep.api',
@@ -18,19 +18,20 @@ const inheritedLabels = [
   'skep.pinned',
   'skep.runtime',
   'skep.scratch',
+  'skep.security-opt',
   'skep.volume-copies',
 ]
 
 /**
- * Returns the job of a `pre_start` hook, without its image. It gets the service's mounts, secrets, configs, variables
- * and networks, but not its user, directory or entrypoint. The shared mounts put both on one node.
+ * Returns the job of a `pre_start` hook, without its image. It gets the service's mounts, secrets, configs, variables,
+ * networks, user and restrictions, but not its directory or entrypoint. The shared mounts put both on one node.
  *
- * Behaviour: docker/compose 5.5 pkg/compose/pre_start.go.
+ * Behaviour: docker/compose 5.5 pkg/compose/pre_start.go, which leaves out the user and the restrictions.
  * @param service with its final mounts and constraints.
  */
 export function toPreStartJob(Name: string, written: HookModel, service: ServiceSpec): ServiceSpec {
   const hook = toHook(written)
-  const { Networks = [], Placement, ContainerSpec: container = {} } = service.TaskTemplate ?? {}
+  const { Networks = [], Placement, Resources, ContainerSpec: container = {} } = service.TaskTemplate ?? {}
   const ownVariables = Object.entries(hook.environment ?? {}).map(
     ([name, value]) => `${name}=${escapedVariable(value)}`,
   )
@@ -51,7 +52,11 @@ export function toPreStartJob(Name: string, written: HookModel, service: Service
         Labels: pickLabels(container.Labels, [stackLabel, shippedFilesLabel]),
         Args: undefinedIfEmpty(hook.command),
         Env: undefinedIfEmpty([...variables.values()]),
-        User: hook.user,
+        User: hook.user ?? container.User,
+        Groups: container.Groups,
+        ...(!hook.privileged && pickCapabilities(container)),
+        ReadOnly: container.ReadOnly,
+        Ulimits: container.Ulimits,
         Dir: hook.working_dir,
         Mounts: undefinedIfEmpty(listFirstReplicaMounts(service)),
         Secrets: container.Secrets,
@@ -61,16 +66,28 @@ export function toPreStartJob(Name: string, written: HookModel, service: Service
       // Without the service's aliases, the job gets none of its clients.
       Networks: Networks.map(({ Target = '' }) => ({ Target })),
       Placement: Placement?.Constraints && { Constraints: Placement.Constraints },
+      // Without reservations, because the job runs beside the service's tasks, and must fit on their node.
+      Resources: Resources?.Limits && { Limits: Resources.Limits },
       RestartPolicy: { Condition: 'none' },
     }),
   }
 }
 
+/** After `cap_drop: [ALL]`, `cap_add` lists what remains. Otherwise it only adds powers, which a hook does not get. */
+function pickCapabilities({ CapabilityDrop, CapabilityAdd }: ContainerSpec): ContainerSpec {
+  if (CapabilityDrop === undefined) return {}
+  return CapabilityDrop.includes('ALL') && CapabilityAdd
+    ? { CapabilityDrop, CapabilityAdd }
+    : { CapabilityDrop }
+}
+
 function listFirstReplicaMounts(service: ServiceSpec): readonly Mount[] {
   const replica = buildReplicaIdentity({ spec: service }, isGlobal(service) ? 0 : 1)
-  return (service.TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter(({ Type }) => Type !== 'tmpfs')
-    .map((mount) => (mount.Source ? { ...mount, Source: getDataId(mount, replica).source } : mount))
+  const { Mounts = [], ReadOnly = false } = service.TaskTemplate?.ContainerSpec ?? {}
+  // On a read-only file system, a tmpfs is the only place for temporary files.
+  return Mounts.filter(({ Type }) => Type !== 'tmpfs' || ReadOnly).map((mount) =>
+    mount.Source ? { ...mount, Source: getDataId(mount, replica).source } : mount,
+  )
 }
 
 function pickLabels(labels: ServiceSpec['Labels'], names: readonly string[]) {

@@ -87,6 +87,7 @@ test("a job gets the mounts and variables of its service's first replica, and no
     ContainerSpec: {
       Labels: stack,
       Env: ['A=1', 'B={{"{{"}}x}}'],
+      User: '7',
       Mounts: [{ Type: 'bind', Source: '/srv/1', Target: '/data' }],
       Healthcheck: { Test: ['NONE'] },
     },
@@ -94,6 +95,21 @@ test("a job gets the mounts and variables of its service's first replica, and no
     Placement: { Constraints: ['node.role==worker'] },
     RestartPolicy: { Condition: 'none' },
   })
+})
+
+test("a job has its service's restrictions, and another user only on request", () => {
+  const [web = {}] = servicesWith(`
+    user: '7:7', cap_drop: [ALL], cap_add: [CHOWN], read_only: true, tmpfs: [/tmp], ulimits: { nproc: 9 },
+    security_opt: [no-new-privileges], mem_limit: 64m, mem_reservation: 32m, pids_limit: 5`)
+  const { Labels, TaskTemplate: task } = toPreStartJob('job', {}, web)
+  const { User, CapabilityDrop, CapabilityAdd, ReadOnly, Ulimits, Mounts } = task?.ContainerSpec ?? {}
+  assert.deepEqual([User, CapabilityDrop, CapabilityAdd, ReadOnly], ['7:7', ['ALL'], ['CAP_CHOWN'], true])
+  assert.deepEqual([Ulimits?.[0]?.Hard, Mounts?.[0]?.Target], [9, '/tmp'])
+  assert.deepEqual(task?.Resources, { Limits: { MemoryBytes: 64 * 2 ** 20, Pids: 5 } })
+  assert.equal(Labels?.['skep.security-opt'], 'no-new-privileges')
+
+  const asRoot = toPreStartJob('job', { user: 'root' }, web).TaskTemplate?.ContainerSpec
+  assert.deepEqual([asRoot?.User, asRoot?.CapabilityDrop], ['root', ['ALL']])
 })
 
 test('a pre_start hook that cannot become a job is refused', () => {
