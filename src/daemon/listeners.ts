@@ -16,6 +16,7 @@ import type { ConnectionCaller, Callers } from '../routes/access/access-check.js
 import { createPeerUidLookup, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
+import { createContainerTest } from './container-cgroups.js'
 import { handshakeTimeoutMs, refuse, createTlsAcceptor } from './handshake.js'
 import { OptionError } from './options.js'
 import type { BrowserPolicy } from '../routes/http/browsers.js'
@@ -142,15 +143,19 @@ export class Listeners {
   }
 }
 
-/** Returns a connection handler that passes only the connections of root and of this process's user to `serve`. */
+/** Returns a connection handler that passes to `serve` only root and this process's user, outside of containers. */
 function restrictToOwner(peerUid: PeerUid, unauthenticated: ConnectionCounter, serve: Accept): Accept {
   const owner = process.getuid?.() ?? 0
   const message = `this port serves only root and the user who started skepd (uid ${owner}), on this machine: to serve others, use a unix socket with --group, or --tlsverify, or --allow-insecure-tcp`
+  const containerMessage =
+    "this port serves no container: mount Docker's socket in it, or start skepd with --tlsverify or --allow-insecure-tcp"
+  const isContainer = createContainerTest()
   return (socket) => {
-    const uid = peerUid(socket)
-    if (uid === 0 || uid === owner) return serve(socket)
+    const { uid, cgroupId } = peerUid(socket) ?? {}
+    const isOwner = uid === 0 || uid === owner
+    if (isOwner && (cgroupId === undefined || !isContainer(cgroupId))) return serve(socket)
     unauthenticated.arrived(socket)
-    refuse(socket, '403 Forbidden', message)
+    refuse(socket, '403 Forbidden', isOwner ? containerMessage : message)
   }
 }
 

@@ -24,7 +24,7 @@ for (const [listenAt, connectTo] of [
     const client = spawn('bash', ['-c', `exec 3<>/dev/tcp/${connectTo}/${port}; read`], { uid, cwd: '/' })
     const [socket] = (await once(server, 'connection')) as [Socket]
     t.after(() => socket.destroy())
-    assert.equal(peerUid(socket), uid)
+    assert.equal(peerUid(socket)?.uid, uid)
 
     // A client can send a request and exit before the server asks. It must not pass for root.
     client.stdin.end()

@@ -209,9 +209,7 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
         assert.equal(code, 0, stderr)
         return stdout
       })
-      // As with dockerd's own TCP port, root in the host's network is root for the API.
-      const isHostRoot = flags.includes('--network host') && !flags.includes('--user')
-      assert.deepEqual(found, isHostRoot ? ['control tcp 127.0.0.1:2375'] : [])
+      assert.deepEqual(found, [])
     })
   }
 
