@@ -11,6 +11,7 @@ import { findService } from './lookup.js'
 import { checkFixedAddresses } from './fixed-addresses.js'
 import { checkServiceSize } from './service-limits.js'
 import { checkSharedNetwork } from './sidecars.js'
+import { checkTemporaryDatabase } from './temporary-databases.js'
 
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
@@ -57,6 +58,7 @@ export function admitService(parts: readonly ControlPart[], tx: Tx, id: string, 
   checkServiceSize(tx, findService(tx, id), before)
   checkFixedAddresses(tx, findService(tx, id), before)
   checkSharedNetwork(tx, findService(tx, id), before)
+  checkTemporaryDatabase(findService(tx, id).spec, before)
   for (const part of parts) part.admitService?.(tx, findService(tx, id), before)
 }
 

@@ -240,7 +240,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       mkdirSync(join(dir, checkout, 'postgres'), { recursive: true })
       const services = {
         app: { image: web, depends_on: ['db'] },
-        db: { image: db, volumes: ['./postgres:/var/lib/postgresql/data'], secrets: ['key'] },
+        db: { image: db, volumes: ['./postgres:/srv/postgres'], secrets: ['key'] },
       }
       const file = join(dir, checkout, 'compose.yaml')
       writeFileSync(join(dir, checkout, 'key.txt'), 'sesame')

@@ -1,6 +1,6 @@
 // Scripts and tools that find a project's containers by Compose's names and labels, and Compose itself beside them.
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { test } from 'node:test'
 import { socketClient } from '../../lib/clients/socket-client.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
@@ -50,7 +50,7 @@ test('tools for Compose projects', { skip }, async (t) => {
   t.after(() => cluster.stop())
   const host = cluster.hosts.host(1)
   for (const image of ['postgres', 'traefik'] as const) await importAppImage(host.socketPath, image)
-  const shell = new Laptop(host, join(host.dir, 'shop'))
+  const shell = new Laptop(host, join('/opt', basename(host.dir), 'shop'))
   shell.write('compose.yaml', composeFile)
   await shell.ok('skep deploy')
   const running = () => shell.ok('docker ps -q --no-trunc -f label=com.docker.compose.project=shop | sort')

@@ -61,7 +61,7 @@ suite(
   'a team runs Gitea with only the names from its Compose file',
   { skip: needs('cli', 'engine', 'nftables', 'conda', 'apt', 'registry') },
   () => {
-    const lab = new BackupLab()
+    const lab = new BackupLab(undefined, '/opt')
     let registry: Registry
     const admin = (line: string, code = 0) => lab.run(`cd home/gitea && ${line}`, code)
     // Both directories are on one machine here, so CI must name the stack to get its data.

@@ -31,12 +31,14 @@ export const acknowledgeFailovers = `eval "$(skep status | sed -n '/^! .* has fa
 export class BackupLab {
   readonly bucket: Bucket
   /** The laptop's working directory. */
-  readonly directory = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
+  readonly directory: string
   /** The directory with the build of `skep`, and of the daemons that `boot` starts. */
   programs = dirname(skepdPath)
   #parts: { hosts: Hosts; cluster?: TestCluster } | undefined
 
-  constructor(server?: BucketServer) {
+  /** @param parent gets the laptop's directory. Skep refuses a database below the default. */
+  constructor(server?: BucketServer, parent = tmpdir()) {
+    this.directory = mkdtempSync(join(parent, 'skep-laptop-'))
     this.bucket = new Bucket(server)
   }
 
