@@ -84,7 +84,7 @@ async function prepare(
   const access = await accessCheck.enter(request, request.method === method ? definition : undefinedRoute)
   const resolved = await names.resolveUrl(access, method, path)
   const call = remote.find(access, request.method ?? '', resolved)
-  if (call !== undefined) remote.mustBeAllowed(call)
+  if (call !== undefined) await remote.mustBeAllowed(call)
   // An exec got its audit record when it was created.
   if (definition !== relayedRoutes.startExec) accessCheck.note(access, request, { result: 'ok' })
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)

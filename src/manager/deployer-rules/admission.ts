@@ -1,9 +1,8 @@
 import { groupBy } from '../../env/group-by.js'
 import { memoize } from '../../env/memoize.js'
-import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access/access.js'
+import { refusalError, type ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { StackCopyTerms, Task, User } from '../../model/objects.js'
-import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
@@ -209,9 +208,11 @@ export function mustOwnService(user: User, view: View, spec: ServiceSpec): strin
   throw refusalError(user.id, { ...first, text })
 }
 
-/** @throws {SwarmError} PermissionDenied unless the user may run commands in the task's container. */
+/**
+ * Judges a task's spec. Only its node knows its volumes: see `routes/remote/exec-volumes.ts`.
+ * @throws {SwarmError} PermissionDenied unless the user may run commands in the task's container.
+ */
 export function mustAllowExec(user: User, view: View, task: Task): void {
-  const { name, labels } = task.serviceAnnotations
   const spec = toServiceSpec(task)
   const stack = mustOwnService(user, view, spec)
   // Check again, with the automatic DNS names included, because a running container still has them in a shared network.
@@ -221,12 +222,6 @@ export function mustAllowExec(user: User, view: View, task: Task): void {
   // A sidecar reaches whatever its network owner does, such as the host's network.
   const networkOwner = view.tasks.get(task.assignment?.networkOwnerId)
   if (networkOwner !== undefined) mustOwnService(user, view, toServiceSpec(networkOwner))
-  const hasVolume = task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
-    user.stacks.some((stack) => isNamedAfter(stack, Source)),
-  )
-  if (hasVolume !== true || labels[confinedLabel] !== undefined) return
-  const text = `an administrator started this task, so no node has checked its volumes. Replace it with ${quoteCommand(argv('docker service update --force', name))}`
-  throw refusalError(user.id, { kind: 'service', name, field: 'TaskTemplate.ContainerSpec.Mounts', text })
 }
 
 function toServiceSpec({ serviceAnnotations: { name, labels }, spec }: Task): ServiceSpec {

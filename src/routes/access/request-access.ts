@@ -118,9 +118,9 @@ export class RequestAccess {
   }
 
   /** Returns the result of `mustAllow`. If that throws, writes an audit record of the refused `attempt` first. */
-  async check<T>(mustAllow: () => T): Promise<T> {
+  async check<T>(mustAllow: () => T | Promise<T>): Promise<T> {
     try {
-      return mustAllow()
+      return await mustAllow()
     } catch (error) {
       this.isRecorded = this.attempt !== undefined
       if (this.attempt) await this.#swarm.localManager()?.access.noteFailure(this.caller, this.attempt, error)

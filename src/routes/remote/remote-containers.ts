@@ -27,6 +27,7 @@ import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
 import { parseBody, relay, takeOver } from '../http/engine.js'
 import { getCloseSignal } from '../http/stream.js'
+import { checkExecVolumes } from './exec-volumes.js'
 import { checkDeployerExec, RemoteExecs, type RemoteExec } from './remote-execs.js'
 import { findTaskContainer, type TaskContainer } from '../task-container.js'
 
@@ -106,11 +107,20 @@ export class RemoteContainers {
   }
 
   /** @throws {SwarmError} PermissionDenied if the swarm has disabled access to remote containers, or a deployer may not enter this one. */
-  mustBeAllowed({ access, container, verb, exec }: RemoteCall): void {
+  async mustBeAllowed({ access, container, verb, exec }: RemoteCall): Promise<void> {
     const view = this.#swarm.localManager()?.view
     if (view !== undefined) mustAllowRemoteAccess(view)
     if (exec === undefined && (verb === 'attach' || verb === 'resize'))
-      access.restriction?.mustAllowExec(container.task)
+      await this.#mustAllowExec(access, container)
+  }
+
+  async #mustAllowExec(
+    access: RemoteCall['access'],
+    { task, nodeId }: RemoteCall['container'],
+  ): Promise<void> {
+    if (access.restriction === undefined) return
+    access.restriction.mustAllowExec(task)
+    await checkExecVolumes(access, task, nodeId)
   }
 
   /**
@@ -210,8 +220,8 @@ export class RemoteContainers {
   async #admitExec({ access, container }: RemoteCall, json: string): Promise<string> {
     const { caller, attempt, restriction } = access
     if (restriction === undefined) return json
-    const confined = await access.check(() => {
-      restriction.mustAllowExec(container.task)
+    const confined = await access.check(async () => {
+      await this.#mustAllowExec(access, container)
       return checkDeployerExec(caller.name, parseJsonInput(json))
     })
     const manager = await this.#swarm.manager()

@@ -178,7 +178,9 @@ test('a deployer on real engines', { skip }, async (t) => {
     const task = (await taskOf('shop_control')).trim()
     await eventually('the control to read the host', () => lab.on(1, `exec ${task} ls /host/passwd`))
     await eventually('the refusal', async () =>
-      /no node has checked/.test((await run(`docker -c ci1 exec ${task} true`)).output),
+      /with a driver or options, so only an administrator/.test(
+        (await run(`docker -c ci1 exec ${task} true`)).output,
+      ),
     )
   })
 

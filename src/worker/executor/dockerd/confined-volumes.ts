@@ -30,9 +30,7 @@ export async function checkConfinedVolumes(
     if (Type !== 'volume' || name === '' || !isPlainVolume({ Driver: driver || 'local', Options })) continue
     const volume = await api.inspectVolume(name, signal).catch(ignoring('NotFound'))
     if (volume === undefined) continue
-    const fault = isNamedAfter(stack, name)
-      ? findOwnVolumeFault(volume, stack)
-      : findGrantedVolumeFault(volume, ReadOnly)
+    const fault = findVolumeFault(volume, stack, ReadOnly)
     if (fault === undefined) continue
     throw new TaskError(
       `volume ${name} exists on this node ${fault}, so a deployer's service may not mount it: choose another name`,
@@ -40,8 +38,17 @@ export async function checkConfinedVolumes(
   }
 }
 
+type VolumeFacts = Pick<EngineVolume, 'Name' | 'Driver' | 'Options' | 'Labels'>
+
+/** Returns why a deployer of the stack may not reach an existing volume, as the end of a sentence, or undefined. */
+export function findVolumeFault(volume: VolumeFacts, stack: string, isReadOnly = false): string | undefined {
+  return isNamedAfter(stack, volume.Name)
+    ? findOwnVolumeFault(volume, stack)
+    : findGrantedVolumeFault(volume, isReadOnly)
+}
+
 /** Checks a volume that is named after the deployer's stack. Returns why the task may not mount it, or undefined. */
-function findOwnVolumeFault(volume: EngineVolume, stack: string): string | undefined {
+function findOwnVolumeFault(volume: VolumeFacts, stack: string): string | undefined {
   const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.[composeProjectLabel] ?? stack
   if (owner !== stack) return 'for another stack'
   return isPlainVolume(volume) ? undefined : 'with a driver or options'
@@ -51,7 +58,7 @@ function findOwnVolumeFault(volume: EngineVolume, stack: string): string | undef
  * Checks a volume that an administrator has granted to a deployer. It may be on a file server or use a plugin, but must
  * not be a host directory in which the deployer could plant symbolic links.
  */
-function findGrantedVolumeFault(volume: EngineVolume, isReadOnly = false): string | undefined {
+function findGrantedVolumeFault(volume: VolumeFacts, isReadOnly: boolean): string | undefined {
   const isHostDirectory = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
   return isHostDirectory && !isReadOnly ? 'as a writable directory of the host' : undefined
 }

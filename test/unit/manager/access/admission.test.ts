@@ -60,7 +60,7 @@ test('a deployer owns a service only if it could have written the spec', async (
   })
 })
 
-test('an exec needs a task and a service that the deployer owns, and volumes that a node has checked', async () => {
+test('an exec needs a task and a service that the deployer owns, whoever has deployed them', async () => {
   const shop = await Shop.open()
   const web = await shop.addService(shopService('shop_web'))
   const judge = (
@@ -77,7 +77,7 @@ test('an exec needs a task and a service that the deployer owns, and volumes tha
   assert.equal(judge(web.spec, 'removed'), 'allowed')
   assert.equal(judge(mounting('volume', '')), 'allowed')
   assert.equal(judge(confined(mounting('volume', 'shop_data'))), 'allowed')
-  assert.match(judge(mounting('volume', 'shop_data')), /no node has checked its volumes/)
+  assert.equal(judge(mounting('volume', 'shop_data')), 'allowed')
   assert.match(judge(confined(mounting('bind', '/'))), /it mounts \/ of the host/)
   assert.match(judge(shopService('zebra_web', { Labels: foreign })), /not part of blog or shop/)
   await shop.update(web, mounting('bind', '/'))
