@@ -23,6 +23,8 @@ export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
    */
   readonly identityOf: (path: string) => Promise<string | undefined>
   readonly birthTimeMs: (path: string) => number
+  /** The ID of the user who deploys, on that user's machine. */
+  readonly ownUid?: number | undefined
 }
 
 /** The stack's own services, and the services of other stacks that have data in the same volumes or paths. */

@@ -38,6 +38,8 @@ export interface Preparation extends ImageUser {
     readonly selected?: readonly string[]
     /** The keys of the services that get new containers even without a change. */
     readonly recreated?: readonly string[]
+    /** Built images that stay as they are deployed, each with its digest. The engine may have an older build, or none. */
+    readonly keptImages?: readonly string[]
     /** Set if the stack becomes a copy after these steps. */
     readonly asCopy?: StackCopyTerms
     readonly variables?: DescribedVariables['fields']
@@ -47,7 +49,10 @@ export interface Preparation extends ImageUser {
    */
   readonly isDeployer: boolean
   /** The images of the manager's engine. For a deployer, the images of the deployer's own engine. */
-  readonly images: Pick<ManagerImages, 'find' | 'findShippedPaths' | 'pull' | 'store' | 'upload'>
+  readonly images: Pick<
+    ManagerImages,
+    'find' | 'findShippedPaths' | 'findUserId' | 'pull' | 'store' | 'upload'
+  >
   readonly files: UserFiles
   /** Absent if the project builds nothing. */
   readonly builder?: ImageBuilder | undefined

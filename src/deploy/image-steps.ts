@@ -38,9 +38,21 @@ export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   const localServices = known.deployed.filter(({ spec }) => usesLocalImage(spec.Labels))
   const runningImages = localServices.map(({ spec }) => getImage(spec))
   const built = (await builder?.plan(runningImages)) ?? []
-  const local = [...built, ...(await listNeverPulled(built, context))]
+  const { keptImages = [] } = context.options
+  const local = [...built, ...(await listNeverPulled([...built, ...keptImages], context))]
   const isLocal = (spec: ServiceSpec) => local.some((tag) => isSameTag(tag, getImage(spec)))
-  return { services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
+  return {
+    services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : withKeptImage(spec, context))),
+  }
+}
+
+/** A service keeps its own release of such an image, because a deployment may have updated only some services. */
+function withKeptImage(spec: ServiceSpec, { options, current }: DeployContext): ServiceSpec {
+  const kept = options.keptImages?.find((image) => isSameTag(image, getImage(spec)))
+  if (kept === undefined || getImage(spec).includes('@')) return spec
+  const own = current.find(({ Name }) => Name === spec.Name)
+  const hasOwn = getLocalDigest(own) !== undefined && isSameTag(getImage(own), kept)
+  return asLocal(withImage(spec, hasOwn ? getImage(own) : kept, []))
 }
 
 export const findAnonymousVolumes: DeployStep = async ({ services }, context) => ({

@@ -16,13 +16,15 @@ import {
 import { getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../model/errors.js'
-import { usesLocalImage } from '../model/images/local-images.js'
+import { isSameTag } from '../model/images/image-reference.js'
+import { getLocalDigest, localImageTag, usesLocalImage } from '../model/images/local-images.js'
 import { findMountAt, mountName } from '../model/volumes/service-data.js'
 import { isJob } from '../model/services/service-mode.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { errorWithRemedies, option } from '../model/problems/remedies.js'
 import { getImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
+import { unlessEngineFails } from './look-up-image.js'
 import { readRunningVolumes } from './running-volumes.js'
 import type { ServiceNote } from '../compose/service-note.js'
 
@@ -34,9 +36,10 @@ export type ImageVolumes = { readonly paths: readonly string[] } | { readonly fa
  * image, it pulls the image first. If that fails, it looks at the volumes of a running container.
  */
 export async function readImageVolumes(
-  { api, images }: DeployContext,
+  context: DeployContext,
   services: readonly ServiceSpec[],
 ): Promise<ReadonlyMap<string | undefined, ImageVolumes>> {
+  const { api, images, current } = context
   const read = async (name: string): Promise<ImageVolumes> => {
     if ((await images.find(name)) === undefined) {
       const failure = await images.pull(name)
@@ -49,7 +52,14 @@ export async function readImageVolumes(
     read(name).catch((error: unknown) => ({ failure: errorText(error) })),
   )
   const readEntry = async (spec: ServiceSpec) => {
-    const fromImage = await tryRead(getImageReference(spec))
+    const reference = findImageToInspect(spec, context)
+    // No registry has a built image. Its services show its volumes too.
+    if (hasKeptImage(spec, context) && (await unlessEngineFails(images.find(reference))) === undefined) {
+      const users = current.filter((other) => getImage(other) === getImage(spec))
+      const deployed = users.find(({ Name }) => Name === spec.Name) ?? users[0] ?? {}
+      return [spec.Name, { paths: listKeptTargets(deployed) }] as const
+    }
+    const fromImage = await tryRead(reference)
     if ('paths' in fromImage) return [spec.Name, fromImage] as const
     // If this fails too, report the image's failure.
     const paths = await readRunningVolumes(api, spec).catch(() => undefined)
@@ -270,4 +280,13 @@ export function planVolumesAfterRemoval(spec: ServiceSpec, before: DeployedServi
  */
 export function getImageReference(spec: ServiceSpec): string {
   return usesLocalImage(spec.Labels) ? getImage(spec).replace(/@.*/, '') : getImage(spec)
+}
+
+function hasKeptImage(spec: ServiceSpec, { options: { keptImages = [] } }: DeployContext): boolean {
+  return usesLocalImage(spec.Labels) && keptImages.some((image) => isSameTag(image, getImage(spec)))
+}
+
+/** Like `getImageReference`. The tag of an image that stays as it is deployed may name an older build. */
+export function findImageToInspect(spec: ServiceSpec, context: DeployContext): string {
+  return hasKeptImage(spec, context) ? localImageTag(getLocalDigest(spec) ?? '') : getImageReference(spec)
 }

@@ -70,6 +70,15 @@ export class ManagerImages {
     return [...shipped]
   }
 
+  /** Looks a user's name up in an image. @param service makes the probe's name unique. */
+  async findUserId(image: string, user: string, service: string): Promise<string | undefined> {
+    const { readImageFile } = await import('../worker/engine/image-probe.js')
+    const text = await readImageFile(this.#api, { name: `skep-probe-${service}`, image }, '/etc/passwd')
+    const entries = text.split('\n').map((line) => line.split(':'))
+    const [, , id = ''] = entries.find(([name]) => name === user) ?? []
+    return /^\d+$/.test(id) ? id : undefined
+  }
+
   /** Awaits work that changes the engine's images, such as a build, and then clears the cache of `find`. */
   changing<T>(work: Promise<T>): Promise<T> {
     return work.finally(() => this.#found.clear())

@@ -4,6 +4,7 @@ import { readContext, type Preparation } from './context.js'
 import { buildStack, applyEdit, createFirstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
 import { addPreStartJobs } from './pre-start.js'
+import { protectSecrets } from './private-secrets.js'
 import * as stack from './stack-steps.js'
 
 /** The steps that prepare a stack. None changes a service. DESIGN.md gives the reasons for their order. */
@@ -25,6 +26,7 @@ const steps: readonly DeployStep[] = [
   images.keepImageVolumes,
   stack.tieByData,
   addPreStartJobs,
+  protectSecrets,
   stack.checkClusterVersion,
   images.storeBuilds,
 ]

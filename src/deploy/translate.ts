@@ -166,6 +166,7 @@ function deployerImages(pull: (image: string) => Promise<EngineResponse>): Prepa
         .then((response) => void pulled.set(image, readResponse(imageShape, image, getBody(response))))
         .catch(errorText),
     findShippedPaths: () => Promise.reject(badRequest("a deployer may not use the manager's engine")),
+    findUserId: refuse,
     store: ({ name }) => refuse(name),
     upload: refuse,
   }

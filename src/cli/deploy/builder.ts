@@ -138,12 +138,15 @@ export class Builder implements ImageBuilder {
     if (status !== 0) this.#fail(build, 'docker build failed, so nothing was deployed')
   }
 
-  /** Undoes the tagging done by `build`: moves each tag back to its previous image, or warns if that fails. */
-  async restoreTags(): Promise<void> {
+  /**
+   * Undoes the tagging done by `build`: moves each tag back to its previous image, or warns if that fails.
+   * @param outdated these tags are removed instead. Their older build would count as new if it got its tag again.
+   */
+  async restoreTags(outdated: readonly string[] = []): Promise<void> {
     for (const [tag, id] of this.#formerIds) {
       // Only warn, because throwing here would hide the error that made the deployment fail.
       await this.#images
-        .setTag(tag, id)
+        .setTag(tag, outdated.includes(tag) ? undefined : id)
         .catch((error: unknown) =>
           console.error(`! ${tag} may name a build that was not deployed: ${errorText(error)}`),
         )

@@ -29,6 +29,7 @@ import {
 } from './apply.js'
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
+import { findNewerReleases } from './deployed-images.js'
 import { fetchHistory } from './history.js'
 import { withNodePlatform } from './node-platform.js'
 import { readPath } from './read-path.js'
@@ -73,6 +74,7 @@ const files: UserFiles = {
   realPath: (path) => (existsSync(path) ? realpathSync(path) : undefined),
   identityOf: fileIdentity,
   birthTimeMs: (path) => statSync(path).birthtimeMs,
+  ownUid: process.getuid?.(),
 }
 
 /**
@@ -108,7 +110,14 @@ export async function deploy(
     describeVariables(api, loaded, selected, options.changeVariable),
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
-  const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
+  const flagged = withFlags(proxied, options)
+  const { builds, project, keptImages, outdatedTags } = await chooseBuilds(
+    api,
+    flagged,
+    selected,
+    options,
+    images,
+  )
   const aimed = isDeployer ? await withNodePlatform(api, builds) : builds
   const builder =
     builds.length === 0
@@ -126,6 +135,7 @@ export async function deploy(
         selected,
         recreated,
         variables: variables.fields,
+        keptImages,
         pull: options.pull === 'always',
         storesLater: apply === undefined,
       },
@@ -154,7 +164,7 @@ export async function deploy(
     throw withPosition(error, project)
   } finally {
     // Image cleanup treats a tagged image as the user's own. So a build that was not deployed must lose its tag.
-    if (!isDeployed) await builder?.restoreTags()
+    if (!isDeployed) await builder?.restoreTags(outdatedTags)
   }
 }
 
@@ -250,6 +260,7 @@ function withFlags(project: Project, { scale, pull = 'always' }: DeployOptions):
 
 /** Returns the builds to run, and the project in which the other services with a build use the image that exists. */
 async function chooseBuilds(
+  api: DaemonClient,
   whole: Project,
   selected: readonly string[],
   options: DeployOptions,
@@ -261,18 +272,28 @@ async function chooseBuilds(
   const { builds: declared, project } = splitBuilds(whole, (path) => !mustHaveFiles || existsSync(path))
   const builds: ImageBuild[] = []
   const reused = new Set<string>()
-  for (const build of selectBuilds(declared, project.model, selected)) {
+  const wanted = selectBuilds(declared, project.model, selected)
+  const newer = await findNewerReleases(api, project.model.name, wanted, images)
+  const kept = new Map<string, string>()
+  for (const build of wanted) {
     const { service, image } = build
+    const release = newer.get(image)
     const mayReuse =
       options.keepsImages && whole.model.services[service]?.pull_policy !== 'build' && build.pull !== 'always'
+    const reuses = options.build === false || mayReuse
     if (options.build) builds.push({ ...build, pull: 'never' })
-    else if ((options.build === false || mayReuse) && isBuilt(await images.find(image))) reused.add(service)
+    else if (reuses && release !== undefined) kept.set(service, release)
+    else if (reuses && isBuilt(await images.find(image))) reused.add(service)
     else if (options.build !== false) builds.push(build)
   }
   if (reused.size > 0 && options.build === undefined)
     console.error(`! using the last build of ${[...reused].join(', ')}: to build again, add --build`)
+  if (kept.size > 0 && options.build === undefined)
+    console.error(`! using the deployed image of ${[...kept.keys()].join(', ')}: to build again, add --build`)
   return {
     builds,
+    keptImages: [...kept.values()],
+    outdatedTags: [...newer.keys()],
     project: editServices(project, (_, key) => (reused.has(key) ? { pull_policy: 'never' } : {})),
   }
 }

@@ -23,14 +23,23 @@ export function shortenPlan(plan: DeployPlan, specs: readonly ServiceSpec[]): De
     const spec = specs.find(({ Name }) => Name === change.name)
     const isBuilt = usesLocalImage(spec?.Labels)
     const fields = change.changes
-      .filter((field) => !(isBuilt && changesOnlyDigest(field)))
-      .map(({ beforeRelease: _before, afterRelease: _after, ...field }) => field)
+      .filter((field) => !(isBuilt && changesOnlyDigest(field)) || returnsToEarlierImage(field))
+      .map((field) => (returnsToEarlierImage(field) ? field : withoutReleases(field)))
 
     const isRemoval = change.action === 'remove' || change.action === 'leave'
     const isWorthShowing = isRemoval || change.note !== undefined || changeTexts(fields).length > 0
     if (isWorthShowing) changes.push({ ...change, changes: fields })
   }
   return { ...plan, changes, effects: plan.effects.filter(isLasting) }
+}
+
+/** Only an image that was deployed before has a number. A user who deploys a stale checkout must see that. */
+function returnsToEarlierImage({ afterRelease }: SpecChange): boolean {
+  return afterRelease?.number !== undefined
+}
+
+function withoutReleases({ beforeRelease: _before, afterRelease: _after, ...field }: SpecChange): SpecChange {
+  return field
 }
 
 function changesOnlyDigest({ path, before, after }: SpecChange): boolean {

@@ -30,6 +30,7 @@ type Field<T, K extends keyof T> = NonNullable<T[K]>
 export type BuildModel = Field<ServiceModel, 'build'>
 export type HealthCheckModel = Field<ServiceModel, 'healthcheck'>
 export type PortModel = Field<ServiceModel, 'ports'>[number]
+export type FileReferenceModel = Field<ServiceModel, 'secrets'>[number]
 export type MountModel = Field<ServiceModel, 'volumes'>[number]
 export type ComposeDeviceRequest = Field<ServiceModel, 'gpus'>[number]
 /** An entry of `pre_start`. Those of `post_start` and `pre_stop` have some of its keys. */

@@ -1,12 +1,14 @@
 // The API shows an image's files only through a container. So this file creates one that never starts, called the probe.
 import { posix } from 'node:path'
 import { tolerating, type DockerClient } from '../../client/client.js'
+import { readAll } from '../../client/connection.js'
 import { createdShape } from '../../client/responses.js'
 import { withAnySignal } from '../../env/any-signal.js'
 import { readTar } from '../../env/tar.js'
 
 /** Limits the search, because an image can have any number of directories. A larger tree counts as files. */
 const maxEntries = 1000
+const maxFileBytes = 2 ** 20
 
 export interface ImageProbe {
   /** The container's name. It must be the same in a retry, which then removes a leftover. */
@@ -37,6 +39,30 @@ export async function findShippedPaths(
     }
     return shipped
   } finally {
+    await removeProbe(api, name)
+  }
+}
+
+/** Returns the text of a small file of an image. It is empty if the image has no such file. */
+export async function readImageFile(
+  api: DockerClient,
+  { name, image }: Pick<ImageProbe, 'name' | 'image'>,
+  path: string,
+): Promise<string> {
+  await removeProbe(api, name)
+  const over = new AbortController()
+  try {
+    const json = { Image: image, Cmd: ['true'], HostConfig: { NetworkMode: 'none' } }
+    await api.read(createdShape, 'POST', `/containers/create?name=${name}`, { json })
+    const url = `/containers/${name}/archive?path=${encodeURIComponent(path)}`
+    const archive = await tolerating([404], api.open('GET', url, { signal: over.signal }))
+    if (archive === undefined) return ''
+    for await (const { isFile, sizeBytes, content } of readTar(archive.body))
+      return isFile && sizeBytes <= maxFileBytes ? (await readAll(content)).toString() : ''
+    return ''
+  } finally {
+    // The engine locks the container until the download has ended.
+    over.abort()
     await removeProbe(api, name)
   }
 }

@@ -243,7 +243,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
         db: { image: db, volumes: ['./postgres:/srv/postgres'], secrets: ['key'] },
       }
       const file = join(dir, checkout, 'compose.yaml')
-      writeFileSync(join(dir, checkout, 'key.txt'), 'sesame')
+      writeFileSync(join(dir, checkout, 'key.txt'), 'sesame', { mode: 0o600 })
       writeFileSync(file, JSON.stringify({ services, secrets: { key: { file: 'key.txt' } } }))
       return skep(leader, ['deploy', '-d', '-c', file, 'shop'], env)
     }
