@@ -27,8 +27,10 @@ import {
   type TaskData,
 } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { hasAtMostOneReplica, isGlobal } from '../../model/services/service-mode.js'
 import {
+  awaitsScheduling,
   isActiveTask,
   isDesired,
   isStopping,
@@ -175,6 +177,7 @@ function chooseByFiles(task: Task, context: ChoiceContext): Choice {
   const delay =
     awaitRecords(view, task, others) ??
     awaitSearch(view, task, locations) ??
+    awaitFirstReplica(view, task) ??
     awaitDuplicates(task, locations, context)
   if (delay !== undefined) return delay
 
@@ -316,6 +319,16 @@ function awaitSearch(view: View, task: Task, locations: readonly DataLocation[])
     .map(getHostname)
   if (hostnames.length === 0) return undefined
   return wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
+}
+
+/** In a new active-passive service, the first replica chooses first, so that it gets the files that exist or are planned. */
+function awaitFirstReplica(view: View, task: Task): Choice | undefined {
+  const { name, labels } = task.serviceAnnotations
+  if (task.slot === 1 || !isActivePassive(labels) || view.localVolumes.countBy('service', name) > 0)
+    return undefined
+  const isAhead = (other: Task) =>
+    other.slot === 1 && awaitsScheduling(other) && other.status.err === undefined
+  return view.tasks.by('service', task.serviceId).some(isAhead) ? { kind: 'wait' } : undefined
 }
 
 /** Delays a first start while a duplicate of the service (see `findDuplicateServices`) writes to the same data. */

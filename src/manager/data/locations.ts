@@ -24,6 +24,7 @@ import { listCommonVolumeKeys, listDataMounts } from '../../model/volumes/mount-
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { getPlacement } from '../policy/placement.js'
+import { oneOffLabel } from '../../model/services/one-off.js'
 import { isJob } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
@@ -31,14 +32,15 @@ import {
   listCopies,
   findReplicaCopy,
   getCopyHostname,
+  isMissing,
   isUnknown,
   findReplicaService,
   listTasksUsing,
   wasRemoved,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
-import { isMirror, preferOrigins } from './mirrors.js'
-import { listTaskDataMounts, findDeclaringSpec, inheritsData, isNonLocal } from './mounts.js'
+import { findActiveReplica, isMirror, preferOrigins } from './mirrors.js'
+import { listTaskDataMounts, findDeclaringSpec, hasStarted, inheritsData, isNonLocal } from './mounts.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface DataLocation {
@@ -58,7 +60,30 @@ export interface DataLocation {
 /** Returns which nodes hold a task's data, with one entry for each data mount. */
 export function findDataLocations(view: View, task: Task): readonly DataLocation[] {
   const hasOneCopy = wantsOneCopy(findDeclaringSpec(view, task))
-  return listTaskDataMounts(view, task).map((mount) => findDataLocation(view, task, mount, hasOneCopy))
+  const locations = listTaskDataMounts(view, task).map((mount) =>
+    findDataLocation(view, task, mount, hasOneCopy),
+  )
+  if (locations.length < 2) return locations
+  const origin = locations
+    .flatMap(listRequiredCopies)
+    .find((copy) => findActiveReplica(view, copy) !== undefined)
+  return origin === undefined ? locations : locations.map((one) => leaveEmptyCopies(view, task, one, origin))
+}
+
+/**
+ * Lets a task follow an origin to another node, although it has an empty volume here. Tools are often built on the
+ * database's image, whose `VOLUME` they never use. A task's last report says whether it has left files.
+ */
+function leaveEmptyCopies(view: View, task: Task, location: DataLocation, origin: LocalVolume): DataLocation {
+  const owner = task.serviceAnnotations.labels[oneOffLabel] ?? task.serviceAnnotations.name
+  const isNeeded = (copy: LocalVolume) => {
+    const isOnlyPlanned = copy.users.length === 0 && copy.marker === undefined
+    if (copy.nodeId === origin.nodeId || !(isOnlyPlanned || copy.marker?.hasFiles === false)) return true
+    if (copy.users.some((replica) => parseServiceName(replica) !== owner)) return true
+    return !isMissing(view, copy) && listTasksUsing(view, copy, copy.nodeId).some(hasStarted)
+  }
+  const { own, shared } = location
+  return { ...location, own: own && isNeeded(own) ? own : undefined, shared: shared.filter(isNeeded) }
 }
 
 /** @param hasOneCopy whether the service has the label `skep.volume-copies=one`. */

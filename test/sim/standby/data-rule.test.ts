@@ -65,6 +65,31 @@ test("a service with a volume of its own is told to move that one, and not the d
   )
 })
 
+test('a service follows although it has a volume of its own, as long as that is empty', async () => {
+  const pairs = await PairWorld.afterSwitch()
+  const Mounts = [volume, { ...volume, Source: 'unused', Target: '/unused' }]
+  const ContainerSpec = { Image: 'tool', Args: ['dump'], Mounts }
+  const id = await pairs.add({ Name: 'other', Labels: composed, TaskTemplate: { ContainerSpec } })
+  for (const slot of [1, 2] as const) {
+    await pairs.world.write((tx) => {
+      for (const copy of tx.localVolumes.by('volume', 'volume unused'))
+        tx.update('localVolumes', copy.id, { marker: { atMs: 1, hasFiles: false } })
+    })
+    await pairs.switchTo(slot)
+    assert.equal(pairs.where(id), pairs.nodeOf(slot))
+  }
+})
+
+test('the first replica of a new database gets the files that a node already has', async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const pairs = await PairWorld.create(seed)
+    pairs.world.disks.set('node003 data', { isLocal: true, exists: true, hasFiles: true })
+    await pairs.add(databaseSpec(label))
+    assert.equal(pairs.nodeOf(1), 'node003', `seed ${seed}`)
+    assert.notEqual(pairs.nodeOf(2), 'node003')
+  }
+})
+
 test('a service with its own directory of the volume stays with its files', async () => {
   const within = (Subpath: string) => ({ ...volume, VolumeOptions: { Subpath } })
   const pairs = await PairWorld.afterSwitch(within('db'))

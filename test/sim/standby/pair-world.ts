@@ -38,8 +38,8 @@ export class PairWorld {
     this.world = world
   }
 
-  static async create(): Promise<PairWorld> {
-    const pairs = new PairWorld(await World.create())
+  static async create(seed = 1): Promise<PairWorld> {
+    const pairs = new PairWorld(await World.create(seed))
     const { world } = pairs
     const spec = { Name: 'default', Orchestration: { TaskHistoryRetentionLimit: 5 } }
     await world.write((tx) => {
@@ -111,7 +111,7 @@ export class PairWorld {
   where(serviceId: string): string {
     const running = this.world.tasks(serviceId).filter((task) => isDesired(task) && isRunning(task))
     return running
-      .map(({ nodeId }) => nodeId)
+      .map(({ nodeId = '' }) => nodeId)
       .sort()
       .join()
   }
