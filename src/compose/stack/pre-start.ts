@@ -26,7 +26,7 @@ const inheritedLabels = [
  * Returns the job of a `pre_start` hook, without its image. It gets the service's mounts, secrets, configs, variables,
  * networks, user and restrictions, but not its directory or entrypoint. The shared mounts put both on one node.
  *
- * Behaviour: docker/compose 5.5 pkg/compose/pre_start.go, which leaves out the user and the restrictions.
+ * Behaviour: docker/compose 5.5 pkg/compose/pre_start.go. The user and the limits are inherited since 5.8.
  * @param service with its final mounts and constraints.
  */
 export function toPreStartJob(Name: string, written: HookModel, service: ServiceSpec): ServiceSpec {
