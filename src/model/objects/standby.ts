@@ -12,7 +12,7 @@ export interface StandbyPair extends Meta, PairState {
 }
 
 /**
- * What the heartbeats of the last seconds have shown. Only `fresh` counts as protected, and lets a planned switch begin.
+ * What the heartbeats of the last seconds have shown. Only `fresh` counts as protected.
  * - `no-commit`: the primary has committed none.
  * - `no-replay`: no synchronous standby that answers has replayed one.
  * - `no-room`: the standby's disk is full.

@@ -55,7 +55,8 @@ function describeTask(view: View, task: Task | undefined): PairMember['task'] {
   // A task without a node either waits for its data's node, or has only just been created.
   if (task.nodeId === undefined) return task.status.err ? 'leaving' : 'starting'
   if (isDownOrRemoved(view, task.nodeId)) return 'leaving'
-  return isRunning(task) || task.restart !== undefined ? 'running' : 'starting'
+  const isReady = isRunning(task) && task.status.portWait === undefined
+  return isReady || task.restart !== undefined ? 'running' : 'starting'
 }
 
 function hasSuccessorOnNode(view: View, { serviceId, slot, nodeId }: Task): boolean {

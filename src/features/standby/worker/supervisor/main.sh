@@ -34,7 +34,7 @@ prepare_switch() {
   find_switch_cost
   publish_facts
   # The standby needs a moment to fetch a change of the settings.
-  [ "$sync" != on ] || [ $settings_age -gt 3 ] || nap 3
+  [ "$sync" != on ] || [ $settings_age -gt 5 ] || nap 3
   # Clients can still write during this checkpoint, and the shutdown's own one is then short.
   sql -c checkpoint
 }
