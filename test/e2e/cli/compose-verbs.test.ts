@@ -137,7 +137,9 @@ test("Compose's verbs", async (t) => {
       writeFileSync(other.COMPOSE_FILE, composeFile.replace('volumes: [data:/data],', ''))
       assert.match(await run('down -v --dry-run', 0, other), /^= +volume +shop_data.*no active service/m)
       writeFileSync(other.COMPOSE_FILE, composeFile.replace(':-1', ':?'))
-      assert.match(await run('down -v -y', 1, other), /TAG.*A full name needs no Compose file/)
+      assert.match(await run('down -v --dry-run', 0, other), /^- +volume +shop_data/m)
+      writeFileSync(other.COMPOSE_FILE, composeFile.replace('[data:/data]', '["${VOLUME:?}:/data"]'))
+      assert.match(await run('down -v -y', 1, other), /VOLUME.*A full name needs no Compose file/)
     },
   )
 
@@ -145,8 +147,9 @@ test("Compose's verbs", async (t) => {
     const other = { COMPOSE_FILE: join(node.skepd.dir, 'including.yaml') }
     writeFileSync(other.COMPOSE_FILE, 'name: shop\ninclude: [included.yaml]')
     writeFileSync(join(node.skepd.dir, 'included.yaml'), composeFile.replace(':-1', ':?'))
+    assert.doesNotMatch(await run('down --dry-run', 0, other), /skipping/)
+    writeFileSync(other.COMPOSE_FILE, 'name: shop\ninclude: ["${FILE:?}"]')
     assert.match(await run('stop', 1, other), /A full name needs no Compose file/)
-    assert.doesNotMatch(await run('down --dry-run', 0, { ...other, TAG: '2' }), /skipping/)
     assert.match(await run('down --dry-run shop', 0, other), /^- +network/m)
   })
 
