@@ -95,13 +95,13 @@ test('a stack remembers its files', async (t) => {
     },
   )
 
-  await t.test('one flag confirms a change, which a failure and a rollback undo', async () => {
+  await t.test('flags confirm a change, which a failure and a rollback undo', async () => {
     laptop.write('broken.yaml', 'services: { web: { labels: { skep.sim.start: fail } } }')
     await laptop.run(`skep ${flags} -f broken.yaml deploy`, 2)
     await laptop.run(`skep ${flags} deploy`)
-    await laptop.run('skep -f compose.yaml -f broken.yaml deploy --change-files', 2)
+    await laptop.run('skep -f compose.yaml -f broken.yaml deploy --change-files --change-variable TAG', 2)
     assert.match(await laptop.refuse('skep -f compose.yaml -f broken.yaml deploy'), /production\.yaml/)
-    await laptop.run('skep deploy --change-files && skep deploy --dry-run')
+    await laptop.run('skep deploy --change-files --change-variable TAG && skep deploy --dry-run')
     assert.match(await specs(), /"PublishedPort":5432/)
     await laptop.run('skep rollback --to 1')
     assert.match(await laptop.refuse('skep deploy'), /production\.yaml/)
@@ -133,7 +133,7 @@ test('a stack remembers its files', async (t) => {
     unrelated.write('docker-compose.yml', 'services: { web: { image: other } }')
     await unrelated.run('skep -p shop deploy --dry-run', 10)
 
-    await laptop.run('skep up -d --change-files && skep down')
+    await laptop.run('skep up -d --change-files --change-variable TAG && skep down')
     await laptop.run('skep deploy --dry-run', 10)
   })
 })
