@@ -186,7 +186,7 @@ test("Compose's verbs", async (t) => {
     })
     assert.match(await run('down report shop -v -y'), /stays: it is shared[^]*Removed stack shop/)
     assert.deepEqual(await volumes(), ['data', 'shop_data'])
-    await run('deploy')
+    await run('deploy --change-variable PULL --change-variable TAG')
   })
 
   await t.test('an empty name means nothing, and a copy keeps to its node', async () => {
