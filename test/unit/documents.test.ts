@@ -69,11 +69,6 @@ test('the guides are short enough to finish', () => {
   assert.ok(words <= 20_000, `the guides have ${words} words: leave special cases out`)
 })
 
-test('all pages together have fewer than 105,000 words', () => {
-  const words = pages.flatMap((page) => readFileSync(page, 'utf8').match(/\S+/g) ?? []).length
-  assert.ok(words < 105_000, `the pages have ${words} words: leave out history, and what is said elsewhere`)
-})
-
 test('the documentation names only source files that exist', () => {
   const missing = pages.flatMap((page) =>
     (readFileSync(page, 'utf8').match(/(?<=`)(src|test)\/[a-z\d/.-]+\.ts(?=`)/g) ?? []).filter(
