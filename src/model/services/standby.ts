@@ -5,6 +5,9 @@ import type { ServiceSpec } from '../spec/index.js'
 
 export const standbyLabel = 'skep.standby'
 
+/** A directory in the database's own, with unfinished clones and earlier databases. Backups leave it out. */
+export const standbyWorkDirectory = 'pgsql_tmp.skep'
+
 export const hasStandby = (labels: ServiceSpec['Labels']): boolean => labels?.[standbyLabel] !== undefined
 
 export const otherSlot = (slot: PairSlot): PairSlot => (slot === 1 ? 2 : 1)

@@ -96,6 +96,14 @@ describe('the backups of a database with a standby', { skip }, () => {
     await assertDays('monday thursday')
   })
 
+  test('leave out the database that the former standby has kept', async () => {
+    assert.match(await run(`skep exec shop_db sh -c 'ls "$PGDATA"/pgsql_tmp.skep/kept'`), /^\d{8}T/)
+    await run('skep backup now db')
+    const files = await lab.base.restic('stacks/shop', 'ls latest')
+    assert.match(files, /PG_VERSION/)
+    assert.doesNotMatch(files, /pgsql_tmp\.skep/)
+  })
+
   test('are restored into the replica that runs once the label is gone', async () => {
     const findPrimary = async () => (await listDataRows()).find(({ schedule }) => schedule !== '')?.name
     if ((await findPrimary()) === 'shop_db.2') await switchOver()

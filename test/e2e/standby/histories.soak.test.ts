@@ -14,7 +14,7 @@ import { Load } from './load.js'
 const skip = needs('cli', 'engine', 'nftables', 'conda', 'apt', 'go')
 const eventCount = Number(process.env['SKEP_TEST_EVENTS'] ?? 10)
 const image = firstSeed % 2 === 1 ? 'postgres:15' : 'postgres:18.6'
-const backUp = 'skep.backup: "@yearly"'
+const backUp = 'skep.backup: "@yearly", skep.backup.mode: pause'
 
 class History {
   readonly #dice = new Dice(firstSeed)

@@ -5,6 +5,7 @@ import Type, { type Static } from 'typebox'
 import { getRepositoryUrl } from '../../../model/backups/backups.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { TransferProgress } from '../../../model/objects.js'
+import { standbyWorkDirectory } from '../../../model/services/standby.js'
 import { Shape } from '../../../model/validation/shape.js'
 import { lastTimeMs, parseTime } from '../../../model/text/time.js'
 import { maxSnapshots, type BackupArgs, type Repository } from '../calls.js'
@@ -200,7 +201,8 @@ export class Restic {
     flags: readonly string[] = [],
   ): Promise<{ readonly id: string; readonly bytes: number }> {
     const base = parent === undefined ? grouping : parent === null ? ['--force'] : ['--parent', parent]
-    const args = ['backup', '--host', draftHost, ...base, '--tag', tags.join(), ...flags, ...paths]
+    const options = [...base, '--tag', tags.join(), '--exclude', standbyWorkDirectory, ...flags]
+    const args = ['backup', '--host', draftHost, ...options, ...paths]
     // The pipes of `prepareSave` can be opened only once, so such a copy cannot be repeated.
     const mayRepeat = flags.length === 0
     try {
