@@ -80,6 +80,14 @@ test('a service follows although it has a volume of its own, as long as that is 
   }
 })
 
+test('a service follows the primary off a drained node', async () => {
+  const pairs = await PairWorld.afterSwitch()
+  const id = await pairs.add(sharer('other', volume, { Labels: composed }))
+  await pairs.world.settled(pairs.world.setAvailability(pairs.nodeOf(2), 'drain'))
+  await pairs.switchTo(1)
+  assert.equal(pairs.where(id), pairs.nodeOf(1))
+})
+
 test('the first replica of a new database gets the files that a node already has', async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const pairs = await PairWorld.create(seed)
