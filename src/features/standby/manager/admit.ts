@@ -172,12 +172,21 @@ function isHiddenByImageVolume(container: ContainerSpec | undefined, target: str
 }
 
 /** Only a further replica stands in the way, because it would serve the standby's files, or empty ones. */
-function checkCanRemove(view: View, { spec }: Service, { id, primarySlot }: StandbyPair): void {
+function checkCanRemove(
+  view: View,
+  { spec }: Service,
+  { id, primarySlot, isUnconfirmed }: StandbyPair,
+): void {
   const keys = listSpecMounts(spec).map(volumeKey)
   const copies = listPairCopies(view, id, primarySlot)
   if (copies.length > 0 && !copies.some((copy) => keys.includes(volumeKey(copy)))) return
   if (spec.Mode?.Replicated === undefined || (spec.Mode.Replicated.Replicas ?? 1) > 1)
     throw wrongState(
       `${id} has the data of a primary and its standby: without the label ${standbyLabel}, it must have one replica`,
+    )
+  const hasBothCopies = ([1, 2] as const).every((slot) => listPairCopies(view, id, slot).length > 0)
+  if (isUnconfirmed && hasBothCopies)
+    throw wrongState(
+      `the swarm's state went back, so either replica of ${id} may have the newest rows: keep the label ${standbyLabel} until Skep has seen both, or give one up as 'skep status' says`,
     )
 }

@@ -4,6 +4,7 @@ import type { PairState } from '../../../model/objects.js'
 import { otherSlot } from '../../../model/services/standby.js'
 import type { Members, PairMember, StoredPair } from './inputs.js'
 import { findLastPrimary, getHistoryMark } from './last-primary.js'
+import { canTakeOver, isBetweenTasks } from './proof.js'
 
 /** How long the leader must have missed the primary too, once the standby has lost it. */
 const silenceMs = 1000
@@ -115,9 +116,10 @@ function mustFailOver(state: StoredPair, members: Members, missedMs: number): bo
   const { primary, standby } = members
   const { server, isDiskFull } = primary.report ?? {}
   if (isDiskFull && !standby.report?.isDiskFull) return true
-  if (restartsInPlace(state, members)) return missedMs >= startMs
   // After a clean stop, the standby has the primary's whole log, so the old primary rejoins without a new clone.
-  if (isStopping(primary)) return server !== 'stopping' && server !== 'primary'
+  const hasStopped = server !== 'stopping' && server !== 'primary'
+  if (primary.task === 'leaving') return hasStopped
+  if (isBetweenTasks(primary)) return restartsInPlace(state, members) ? missedMs >= startMs : hasStopped
   // Only skepd may be away. But then the heartbeats would still arrive.
   if (standby.report?.isStreaming) return standby.report.isStarved === true && missedMs >= stallMs
   // The server has crashed. Its standby is ready sooner than its recovery would be.
@@ -127,9 +129,8 @@ function mustFailOver(state: StoredPair, members: Members, missedMs: number): bo
 }
 
 /** Whether the primary's next task should keep the role, because a switch would lose something or is not proven. */
-function restartsInPlace({ proof }: StoredPair, { primary, standby }: Members): boolean {
-  if (primary.task !== 'replaced') return false
-  if (proof !== 'fresh' || primary.report === undefined) return true
+function restartsInPlace(state: StoredPair, { primary, standby }: Members): boolean {
+  if (!canTakeOver(state) || primary.report === undefined) return true
   return primary.report.unreplicated !== undefined || standby.report?.hasRaisedLimits === true
 }
 

@@ -3,7 +3,7 @@ import type { Task } from '../../../model/objects.js'
 import { otherSlot } from '../../../model/services/standby.js'
 import type { View } from '../../../store/store.js'
 import { findPairHostname } from './lookup.js'
-import { canTakeOver } from './pairs.js'
+import { canTakeOver } from './proof.js'
 
 /** See `ManagerPart.forecastDeparture`. */
 export function forecastSwitch(view: View, task: Task): DepartureForecast | undefined {

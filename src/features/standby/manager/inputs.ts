@@ -2,7 +2,7 @@
 import type { PairState, StandbyPair } from '../../../model/objects.js'
 import type { DatabaseReport } from '../calls.js'
 
-export type StoredPair = PairState & Pick<StandbyPair, 'createdAtMs' | 'proof'>
+export type StoredPair = PairState & Pick<StandbyPair, 'createdAtMs' | 'proof' | 'notes'>
 
 /** What the leader knows about one replica. */
 export interface PairMember {

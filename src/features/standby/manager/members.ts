@@ -55,9 +55,11 @@ function describeTask(view: View, task: Task | undefined): PairMember['task'] {
   // A task without a node either waits for its data's node, or has only just been created.
   if (task.nodeId === undefined) return task.status.err ? 'leaving' : 'starting'
   if (isDownOrRemoved(view, task.nodeId)) return 'leaving'
-  const isReady = isRunning(task) && task.status.portWait === undefined
-  return isReady || task.restart !== undefined ? 'running' : 'starting'
+  return isReady(task) || task.restart !== undefined ? 'running' : 'starting'
 }
+
+/** A task runs as soon as its container does. Its node reports it ready once the supervisor has its role. */
+export const isReady = (task: Task): boolean => isRunning(task) && task.status.portWait === undefined
 
 function hasSuccessorOnNode(view: View, { serviceId, slot, nodeId }: Task): boolean {
   const node = view.nodes.get(nodeId)

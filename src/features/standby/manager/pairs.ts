@@ -25,15 +25,9 @@ import type { Tx, View } from '../../../store/store.js'
 import type { DatabaseReport } from '../calls.js'
 import { findPairService, findPairTask, listPairCopies } from './lookup.js'
 import type { ReportOf } from './members.js'
+import { canTakeOver } from './proof.js'
 
 const slots = [1, 2] as const
-
-/** Whether the standby could take over now. Updates, drains and moves wait for that. */
-export function canTakeOver({ sync, proof, primarySlot, notes = [] }: StandbyPair): boolean {
-  // A primary that stops first gives the standby time to fetch new settings.
-  const canFetch = notes.every(({ slot, fault }) => slot === primarySlot || fault === undefined)
-  return sync === 'on' && (proof === 'fresh' || (proof === 'other-settings' && canFetch))
-}
 
 /** Gives the tasks and the copies their roles, from which the core builds DNS, the order of updates, and its advice. */
 export function writeRoles(tx: Tx, pair: StandbyPair, reportOf: ReportOf): void {

@@ -14,7 +14,7 @@ import { argv, quoteCommand } from '../../../model/text/shell.js'
 import { hasStandby } from '../../../model/services/standby.js'
 import { isServing } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/store.js'
-import { findPairHostname, findPairTask, listPairCopies } from './lookup.js'
+import { findPairHostname, findPairService, findPairTask, listPairCopies } from './lookup.js'
 import { explainUnprotected } from './protection.js'
 
 /** Reports a database that is not protected now, and the files that its former primaries have left. */
@@ -48,7 +48,8 @@ function findUnprotected(view: View, pair: StandbyPair): readonly Problem[] {
 
 /** Whether the primary does not serve, and the standby must not replace it. */
 function awaitsPrimary(view: View, { id, sync, primarySlot, generation, isPromoting }: StandbyPair): boolean {
-  if (generation === 0 || sync === 'on' || isPromoting) return false
+  if (generation === 0) return !view.tasks.by('service', findPairService(view, id)?.id).some(isServing)
+  if (sync === 'on' || isPromoting) return false
   const primary = findPairTask(view, id, primarySlot)
   return !isPresent(view, primary) || !isServing(primary)
 }

@@ -2,7 +2,19 @@
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Proof, ReplicaNote } from '../../../model/objects.js'
 import type { DatabaseReport } from '../calls.js'
-import type { Members } from './inputs.js'
+import type { Members, PairMember, StoredPair } from './inputs.js'
+
+/** Whether the standby could take over now. Updates, drains and moves wait for that. */
+export function canTakeOver({ sync, proof, primarySlot, notes = [] }: StoredPair): boolean {
+  // A primary that stops first gives the standby time to fetch new settings.
+  const canFetch = notes.every(({ slot, fault }) => slot === primarySlot || fault === undefined)
+  return sync === 'on' && (proof === 'fresh' || (proof === 'other-settings' && canFetch))
+}
+
+/** Whether an update has stopped a replica's task, and the next one has started no server yet. */
+export function isBetweenTasks({ task, report }: PairMember): boolean {
+  return task === 'replaced' || (task === 'starting' && (report?.server ?? 'waiting') === 'waiting')
+}
 
 export function judgeProof({ primary, standby }: Members): Proof {
   const heartbeat = primary.report?.heartbeat

@@ -4,10 +4,11 @@ import type { ProblemFacts } from '../../../manager/problems/problem.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import { getHostname, type PairSlot, type Service, type StandbyPair } from '../../../model/objects.js'
 import { hasStandby, otherSlot, type StandbyStatus } from '../../../model/services/standby.js'
-import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
+import { isLive } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/store.js'
 import { findPairHostname, findPairTask, listPairCopies } from './lookup.js'
+import { isReady } from './members.js'
 
 /** See `ProblemPart.standbyStatus`. Without a leader, no database is protected. */
 export function describePair({ view, hasLeader }: ProblemFacts, service: Service): StandbyStatus | undefined {
@@ -70,7 +71,7 @@ function describeTrouble(view: View, { id, notes }: StandbyPair, slot: PairSlot)
   if (listPairCopies(view, id, slot).length === 0) return "has no data on its node's own disk"
   if (fault !== undefined) return `has a fault: ${fault}`
   if (isCloning) return 'is copying the database'
-  return isRunning(task) ? undefined : 'is starting'
+  return isReady(task) ? undefined : 'is starting'
 }
 
 /** Only a leader can promote the standby, or let the primary go on without it. */

@@ -15,7 +15,7 @@ import { findPairService, findPairTask, listPairCopies } from './lookup.js'
 import { listSupervisedTasks, readMembers, type ReportOf } from './members.js'
 import { planOrder } from './orders.js'
 import { adoptOldCopy, retireStandby, writeRoles } from './pairs.js'
-import { buildNoteFields, judgeProof } from './proof.js'
+import { buildNoteFields, isBetweenTasks, judgeProof } from './proof.js'
 
 const retryMs = 250
 /** A container takes a moment to report an order that it has got. */
@@ -192,7 +192,7 @@ function ignoreSwarmError(error: unknown): undefined {
 function noteHealth(tx: Tx, pair: StandbyPair, reportOf: ReportOf): StandbyPair {
   const members = readMembers(tx, pair, reportOf)
   // A stop ends the heartbeats, so the proof from before it decides whether the standby takes over.
-  const proof = members.primary.task === 'replaced' ? pair.proof : judgeProof(members)
+  const proof = isBetweenTasks(members.primary) ? pair.proof : judgeProof(members)
   const notes = slots.flatMap((slot) => buildNote(tx, pair, slot, reportOf))
   if (proof === pair.proof && isDeepStrictEqual(notes, pair.notes ?? [])) return pair
   return tx.update('standbyPairs', pair.id, { proof, notes })

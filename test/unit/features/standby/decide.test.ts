@@ -69,9 +69,13 @@ test('a backup causes no failover, and a start only if it takes long', () => {
 test('a crash causes a failover, however fast the container returns', () => {
   for (const server of ['stopped', 'waiting'] as const)
     assert.ok(failsOver(synced, aMember('primary', { server }), abandoned, 0))
-  assert.ok(
-    !failsOver(synced, aMember('primary', { server: 'waiting' }, { task: 'starting' }), abandoned, 20_000),
-  )
+})
+
+test("the primary's next task still hands over if the leader has missed the stop", () => {
+  const next = (report = {}) => aMember('primary', { server: 'waiting', ...report }, { task: 'starting' })
+  assert.ok(failsOver(synced, next(), abandoned, 0))
+  assert.ok(!failsOver(synced, next({ unreplicated: ['unlogged'] }), abandoned, 20_000))
+  assert.ok(!failsOver({ ...synced, proof: 'no-commit' }, next(), abandoned, 20_000), 'both replicas start')
 })
 
 test('a planned switch waits only until the primary has stopped', () => {

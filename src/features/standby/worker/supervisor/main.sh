@@ -83,6 +83,7 @@ supervise() {
     (umask 077 && : >"$dir/$file") || exit
   done
   install_clone
+  find_switch_cost
   publish_facts
   forget_orders
   beat_forever &

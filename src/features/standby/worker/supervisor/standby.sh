@@ -100,6 +100,7 @@ needs_clone() {
 
 be_standby() {
   : >"$dir/excused"
+  switch_cost=''
   [ "${upstream_major:-$major}" = "$major" ] || refuse_version "$upstream_major"
   [ "$sync" != on ] || is_fresh_clone='' clone_pause=4
   # A shutdown checkpoint would be a record that the new primary lacks.
