@@ -57,7 +57,7 @@ class History {
     'label off, and a rollback': async () => {
       await this.deploy(backUp)
       await this.assertRows()
-      await this.#run('skep rollback --yes')
+      await this.#run('skep rollback')
     },
     'lost server': async ({ primary, standby }) => {
       const [lost, survivor] = this.#dice.chance(0.5) ? [primary, standby] : [standby, primary]
@@ -108,7 +108,7 @@ class History {
     const { problems, warnings } = await readStatus(server)
     const commands = [
       ...problems.flatMap(({ remedies }) => remedies.map(({ command }) => command?.join(' '))),
-      ...warnings.map(({ text }) => /run (skep exec .*)/.exec(text)?.[1]),
+      ...warnings.map(({ text }) => /'(skep exec .*)'/.exec(text)?.[1]),
     ]
     for (const command of new Set(commands.filter((line) => line !== undefined))) {
       const [program, ...args] = command.split(' ')
@@ -157,7 +157,11 @@ test(`${image} keeps its rows through ${eventCount} events, seed ${firstSeed}`, 
       await history.followAdvice(roles.leader)
       await history.assertRows()
     }
-    await lab.untilProtected()
+    const { leader } = await lab.untilProtected()
+    await eventually(
+      'no kept database',
+      async () => !JSON.stringify(await readStatus(leader)).includes('/kept'),
+    )
   } catch (error) {
     console.log(await lab.describe())
     throw error
