@@ -5,15 +5,20 @@ import { join } from 'node:path'
 import { tryOr } from '../env/expected-errors.js'
 
 /** The second is the place of version 2 on a host that has both versions. */
-const roots = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified']
+const usualRoots = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified']
 /** The ID of a container of Docker, Podman or containerd, or of a build step of BuildKit. */
 const containerId = /[\da-f]{64}|(?<=buildkit\/|:docker:)[\da-z]{25}/g
 const maxRemembered = 1000
 
-/** Returns a test of whether a cgroup belongs to a container, other than one in which this process runs itself. */
-export function createContainerTest(): (cgroupId: bigint) => boolean {
+export type ContainerTest = (cgroupId: bigint) => boolean
+
+/**
+ * Returns a test of whether a cgroup belongs to a container, other than one in which this process runs itself.
+ * @returns undefined on a host without cgroup v2.
+ */
+export function createContainerTest(roots: readonly string[] = usualRoots): ContainerTest | undefined {
   const root = roots.find((path) => statSync(join(path, 'cgroup.controllers'), { throwIfNoEntry: false }))
-  if (root === undefined) return () => false
+  if (root === undefined) return undefined
   const ownCgroups = readFileSync('/proc/self/cgroup', 'utf8')
   // The kernel does not reuse the IDs.
   const verdicts = new Map<bigint, boolean>()

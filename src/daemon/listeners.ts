@@ -16,13 +16,15 @@ import type { ConnectionCaller, Callers } from '../routes/access/access-check.js
 import { createPeerUidLookup, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
-import { createContainerTest } from './container-cgroups.js'
+import { createContainerTest, type ContainerTest } from './container-cgroups.js'
 import { handshakeTimeoutMs, refuse, createTlsAcceptor } from './handshake.js'
 import { OptionError } from './options.js'
 import type { BrowserPolicy } from '../routes/http/browsers.js'
 
 type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>> & {
   readonly callers?: Callers
+  /** Where cgroup v2 may be mounted. */
+  readonly cgroupRoots?: readonly string[]
 }
 type SocketName = 'unix socket' | 'container'
 type Accept = (socket: Socket) => void
@@ -124,8 +126,16 @@ export class Listeners {
       tls === undefined ? next : createSecureAcceptor(tls, this.#unauthenticated, next)
     if (tls?.clientCa !== undefined) return secured(serve)
     const peerUid = allowsInsecureTcp ? undefined : createPeerUidLookup(server)
-    if (peerUid !== undefined) return secured(restrictToOwner(peerUid, this.#unauthenticated, serve))
     const url = formatAddress({ kind: 'tcp', host: bound.address, port: bound.port })
+    if (peerUid !== undefined) {
+      const isContainer = createContainerTest(this.#options.cgroupRoots)
+      if (isContainer === undefined)
+        this.#log.warn(
+          {},
+          `${url} also serves containers in the host's network, because this host lacks cgroup v2: to keep them out, use a unix socket or --tlsverify`,
+        )
+      return secured(restrictToOwner(peerUid, isContainer ?? (() => false), this.#unauthenticated, serve))
+    }
     this.#log.warn(
       {},
       `${url} has no --tlsverify: everyone who reaches it, including every user of this machine, gets root access through the engine`,
@@ -144,12 +154,16 @@ export class Listeners {
 }
 
 /** Returns a connection handler that passes to `serve` only root and this process's user, outside of containers. */
-function restrictToOwner(peerUid: PeerUid, unauthenticated: ConnectionCounter, serve: Accept): Accept {
+function restrictToOwner(
+  peerUid: PeerUid,
+  isContainer: ContainerTest,
+  unauthenticated: ConnectionCounter,
+  serve: Accept,
+): Accept {
   const owner = process.getuid?.() ?? 0
   const message = `this port serves only root and the user who started skepd (uid ${owner}), on this machine: to serve others, use a unix socket with --group, or --tlsverify, or --allow-insecure-tcp`
   const containerMessage =
     "this port serves no container: mount Docker's socket in it, or start skepd with --tlsverify or --allow-insecure-tcp"
-  const isContainer = createContainerTest()
   return (socket) => {
     const { uid, cgroupId } = peerUid(socket) ?? {}
     const isOwner = uid === 0 || uid === owner

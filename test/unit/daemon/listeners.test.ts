@@ -52,6 +52,20 @@ test('a stop also ends the connections that other servers have passed on', (t) =
   assert.ok(socket.destroyed)
 })
 
+test('a TCP port warns if it cannot refuse containers', async (t) => {
+  const warnings: string[] = []
+  const log = { ...silentLog, warn: (_fields: object, message: string) => warnings.push(message) }
+  const http = createServer()
+  const listeners = new Listeners(log, http, browserPolicy, { cgroupRoots: [] })
+  t.after(() => {
+    listeners.close()
+    http.close()
+  })
+  await listeners.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 })
+  // A system that cannot tell the owner of a connection warns about everyone.
+  assert.match(warnings.join(), /lacks cgroup v2|everyone who reaches it/)
+})
+
 test('a request whose headers do not end times out', { timeout: 60_000 }, async (t) => {
   const http = createServer({ headersTimeout: 50, requestTimeout: 0, connectionsCheckingInterval: 10 })
   assert.match(await responseTo(t, http, 'GET /nodes HTTP/1.1\r\nHost:'), /^HTTP\/1.1 408 /)
