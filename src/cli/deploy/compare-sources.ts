@@ -48,11 +48,14 @@ export function compareSources(
     fileDifferences.push(`with the project directory ${show(directory)}`)
 
   // Without `-f`, Compose adds the override file, which usually has development settings. Accept it only if it is newer
-  // than a deployment without `-f`: the user has then added it on purpose.
+  // than a deployment without `-f`: the user has then added it on purpose. But a stack that stores its variables has a
+  // team, and the new file may be a colleague's own.
   const override = here.namesFiles ? undefined : here.files[1]
   if (override !== undefined && !files.includes(override)) {
     const wasLeftOut = source.namesFiles || (here.createdAtMs(override) ?? 0) < deployedAtMs
-    if (wasLeftOut) fileDifferences.push(`without ${show(override)}, which this command would add`)
+    const storesVariables = here.ignoredFile !== undefined
+    if (wasLeftOut || storesVariables)
+      fileDifferences.push(`without ${show(override)}, which this command would add`)
   }
 
   return { directory, files, fileDifferences, ...compareEnvFiles(source, here, directories, show) }

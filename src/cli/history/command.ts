@@ -24,7 +24,7 @@ was changed. The values of environment variables are not shown. Without a name, 
   .addOption(hostOption())
   .addOption(
     formatOption(
-      'Text for people, or the response of /skep/v1/services/ID/history or /skep/v1/stacks/ID/history',
+      'Text for people, or the response of /skep/v1/stacks/ID/history, or that of /skep/v1/services/ID/history without its specs',
     ),
   )
   .action(async (given, { format }) => {
@@ -42,7 +42,9 @@ was changed. The values of environment variables are not shown. Without a name, 
     const { runs = [] } = history
     const tables = [formatHistory(history)]
     if (runs.length > 0) tables.push(formatRuns(runs))
-    printAs(format, history, tables.join('\n\n'))
+    // A spec has the values of its variables.
+    const revisions = history.revisions.map(({ spec: _spec, ...revision }) => revision)
+    printAs(format, { ...history, revisions }, tables.join('\n\n'))
   })
 
 function formatRuns(runs: readonly Run[]): string {

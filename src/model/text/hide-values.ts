@@ -4,6 +4,10 @@ import { distinctLength } from '../stacks/variables.js'
 
 const isWordCharacter = (char: string | undefined) => char !== undefined && /[\p{L}\p{N}]/u.test(char)
 
+/** Whether a flag of one letter ends at this position, as in `mysql -pVALUE`. */
+const followsFlag = (text: string, at: number) =>
+  /(^|[\s"'])-[a-z]$/i.test(text.slice(Math.max(0, at - 3), at))
+
 /** Whether a text can hardly have this value by chance, as it can have `1` or `postgres`. */
 export const isUnmistakable = (value: string): boolean =>
   value.length >= distinctLength && !/^[a-z]+$/.test(value)
@@ -14,7 +18,8 @@ export function hideValues(text: string, values: readonly string[]): string {
   for (const value of listSpellings(values)) {
     for (let at = text.indexOf(value); at >= 0; at = text.indexOf(value, at + value.length)) {
       const end = at + value.length
-      const isInWord = isWordCharacter(text[at - 1]) || isWordCharacter(text[end])
+      const continuesWord = isWordCharacter(text[at - 1]) && !followsFlag(text, at)
+      const isInWord = continuesWord || isWordCharacter(text[end])
       if (value.length >= distinctLength || !isInWord) ranges.push([at, end])
     }
   }

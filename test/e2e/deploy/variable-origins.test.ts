@@ -225,8 +225,9 @@ test('the variables of a team', async (t) => {
       output += await shop.ok('deploy --dry-run --format json')
       output += await shop.ok('deploy -d')
     }
-    for (const command of ['history', 'history web', 'history printed --format json', 'status --format json'])
-      output += (await shop.run(command)).output
+    for (const command of ['history', 'history web', 'status']) {
+      for (const format of ['', ' --format json']) output += (await shop.run(command + format)).output
+    }
     assert.doesNotMatch(output, /sesame/)
     assert.match(output, /--requirepass.{1,4}\(hidden\)/)
 

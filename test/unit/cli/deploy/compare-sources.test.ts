@@ -57,6 +57,16 @@ test('an override file must not go missing, and comes in by itself only if it is
   assert.equal(differences({}, { ...found, namesFiles: true }), '')
 })
 
+test('a new override file does not come in by itself if the stack stores its variables', () => {
+  const here = {
+    ...inShop('compose.yaml', 'compose.override.yaml'),
+    ignoredFile: '/ci/shop/.env',
+    createdAtMs: () => deployedAtMs + 1,
+  }
+  assert.match(differences({ namesFiles: false }, { ...here, namesFiles: false }), /would add/)
+  assert.equal(differences({ namesFiles: false }, { ...here, namesFiles: true }), '')
+})
+
 test('a file with the same name in another directory of the project is another file', () => {
   const other = '/ci/shop/live/compose.yaml'
   assert.match(differences({ repositoryPath: 'live' }, { repository: '/ci/shop' }, other), /live\/compose/)
