@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { fieldGroup } from '../../../model/field-group.js'
 import type { PairState } from '../../../model/objects.js'
 import type { DatabaseOrder } from '../calls.js'
+import { decide } from './decide.js'
 import type { Members, StoredPair } from './inputs.js'
 import { getHistoryMark } from './last-primary.js'
 
@@ -15,12 +16,19 @@ export function planOrder(state: StoredPair, members: Members, of: keyof Members
   // Without a record, nothing would bring the replica back to the commits that it is about to get.
   if (report === undefined || dataNodeId === undefined) return undefined
   if (state.generation === 0 || state.isUnconfirmed) return undefined
+  // A server that started just before it lost its role would write, and then need a new clone.
+  if (of === 'primary' && isAboutToSwitch(state, members)) return undefined
   const { epoch, sync } = state
   const part = of === 'primary' ? buildPrimaryOrder(state, members) : buildStandbyOrder(members)
   const order = { epoch, sync, pairedAtMs: getHistoryMark(state), ...part }
   // A standby remembers its last upstream.
   const { upstream: _upstream, ...known } = report.order ?? {}
   return isDeepStrictEqual(order, order.upstream ? report.order : known) ? undefined : order
+}
+
+function isAboutToSwitch(state: StoredPair, members: Members): boolean {
+  const next = decide(state, members, 0)
+  return next !== undefined && next.primarySlot !== state.primarySlot
 }
 
 type RoleOrder = Pick<DatabaseOrder, 'role' | 'upstream'>

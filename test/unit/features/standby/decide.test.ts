@@ -78,6 +78,17 @@ test("the primary's next task still hands over if the leader has missed the stop
   assert.ok(!failsOver({ ...synced, proof: 'no-commit' }, next(), abandoned, 20_000), 'both replicas start')
 })
 
+test('a container that is about to hand over is not told to start as the primary', () => {
+  const roleOf = (task: PairMember['task'], report: Partial<DatabaseReport> = {}) => {
+    const order = { epoch: 6, pairedAtMs: 5, role: 'primary', sync: 'starting' } as const
+    const next = aMember('primary', { server: 'waiting', order, ...report }, { task })
+    return planOrder(synced, { primary: next, standby: abandoned }, 'primary')?.role
+  }
+  assert.equal(roleOf('starting'), undefined, 'after an update')
+  assert.equal(roleOf('running'), undefined, 'after a crash')
+  assert.equal(roleOf('starting', { unreplicated: ['unlogged'] }), 'primary')
+})
+
 test('a planned switch waits only until the primary has stopped', () => {
   const leaving = (server: DatabaseReport['server']) => aMember('primary', { server }, { task: 'leaving' })
   assert.ok(!failsOver(synced, leaving('primary'), standby, 0))
