@@ -47,6 +47,26 @@ test('a database with a past is protected only while it proves that', { skip }, 
     },
   )
 
+  await t.test(
+    "a certificate in a directory reaches the standby, whatever the logins' default role is",
+    async () => {
+      await db.sql(`create role owner; alter role all set role = owner`, primary, 'new')
+      await db.shell(`mkdir ${dataPath}/certs && echo certificate >${dataPath}/certs/server.crt`, primary)
+      await eventually('the certificate', () => db.shell(`cat ${dataPath}/certs/server.crt`, standby))
+      await db.untilProtected()
+      await db.sql('set role none; alter role all reset role', primary, 'new')
+    },
+  )
+
+  await t.test('a standby that cannot start with a setting takes over its correction', async () => {
+    const setLibraries = (value: string) =>
+      db.sql(`alter system set shared_preload_libraries = ${value}`, primary, 'new')
+    await setLibraries('missing')
+    await db.untilUnprotected(/its standby .* does not run/)
+    await setLibraries('default')
+    await db.untilProtected()
+  })
+
   await t.test('a standby that does not replay is no protection, and no drain switches to it', async () => {
     await db.sql('select pg_wal_replay_pause()', standby, 'new')
     await db.insertRows(5, primary, 'new')

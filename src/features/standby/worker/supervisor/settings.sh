@@ -72,7 +72,7 @@ keep_access_rules() {
 # Runs a command in the data directory, with the files that configure the server as further arguments.
 with_setting_files() (
   cd "$PGDATA" || exit
-  for file in *.conf *.crt *.crl *.key *.pem conf.d/*.conf skep.login; do
+  for file in *.conf *.crt *.crl *.key *.pem conf.d/*.conf */*.crt */*.crl */*.key */*.pem skep.login; do
     [ ! -f "$file" ] || set -- "$@" "./$file"
   done
   "$@" </dev/null
@@ -108,5 +108,5 @@ fetch_settings() {
   } 2>"$dir/errors"
   log "took over the primary's settings"
   read_checksum
-  reload
+  [ -z "$child" ] || reload
 }

@@ -5,6 +5,7 @@ session_options='-c search_path=pg_catalog -c default_transaction_read_only=off 
   -c lock_timeout=2s -c password_encryption=scram-sha-256 -c track_activities=off -c log_statement=none
   -c log_min_error_statement=panic -c log_min_duration_statement=-1 -c log_min_duration_sample=-1
   -c log_transaction_sample_rate=0 -c log_duration=off -c log_disconnections=off
+  -c role=none -c idle_in_transaction_session_timeout=0
   -c default_transaction_isolation=read\ committed -c pg_stat_statements.track=none -c pgaudit.log=none'
 is_durable="current_setting('synchronous_commit') in ('on', 'remote_apply') and current_setting('fsync') = 'on'"
 

@@ -66,10 +66,14 @@ apply_new_limits() {
   stop_server INT
 }
 
+lacks_settings() {
+  read_checksum
+  [ -n "$upstream_settings" ] && [ "$upstream_settings" != "$checksum" ]
+}
+
 follow_settings() {
   settings_age=$((settings_age + 1))
-  read_checksum
-  if [ -n "$upstream_settings" ] && [ "$upstream_settings" != "$checksum" ]; then
+  if lacks_settings; then
     fetch_settings || return
     has_new_settings=1 settings_age=0
   fi
@@ -117,7 +121,11 @@ be_standby() {
     read_files
   fi
   ! needs_clone || return
-  [ -n "$child" ] || start_server "$@"
+  if [ -z "$child" ]; then
+    # The server may refuse to start with a setting that the user has since corrected on the primary.
+    if lacks_settings; then fetch_settings; fi
+    start_server "$@"
+  fi
   read_pid_file || return
   [ "$phase" = standby ] || set_phase standby
 
