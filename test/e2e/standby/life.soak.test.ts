@@ -240,10 +240,10 @@ volumes:
     assert.equal((await untilProtected()).primary.name, standby.name)
   })
 
-  test('an update of the image and of a limit replaces the standby first, and switches once', async (t) => {
+  test('an update of the image and to a higher limit replaces the standby first, and switches once', async (t) => {
     const { generation } = await untilProtected()
     await checkWrites()
-    writeProject({ image: 'postgres:15-bookworm', connections: 40 })
+    writeProject({ image: 'postgres:15-bookworm', connections: 60 })
     await run('deploy')
     assert.equal((await untilProtected()).generation, generation + 1)
     t.diagnostic(await checkWrites())
@@ -280,7 +280,7 @@ volumes:
     if ((await untilProtected()).primary.slot === '1') await run('restart db')
     const { primary, standby } = await untilProtected()
     assert.equal(primary.slot, '2')
-    writeProject({ image: 'postgres:15-bookworm', connections: 40, labels: '{}' })
+    writeProject({ image: 'postgres:15-bookworm', connections: 60, labels: '{}' })
     await run('deploy')
     await checkWrites()
     assert.equal(await sql('show synchronous_standby_names'), '')
@@ -289,7 +289,7 @@ volumes:
   })
 
   test("the label protects an existing database, and keeps the earlier standby's files aside", async () => {
-    writeProject({ image: 'postgres:15-bookworm', connections: 40 })
+    writeProject({ image: 'postgres:15-bookworm', connections: 60 })
     await run('deploy')
     const { standby } = await untilProtected()
     await checkWrites()

@@ -32,11 +32,10 @@ describe_unsafe_setting() {
 check() {
   obstacle=$(describe_obstacle)
   if [ -z "$obstacle" ] && read_pid_file; then
-    dir=/dev/shm/skep-check-$$
-    mkdir -m 700 "$dir" && : >"$dir/way" || return
+    errors=/dev/shm/skep-check-$$
     obstacle=$(describe_unsafe_setting) ||
       obstacle="Skep cannot log in as a superuser, so check POSTGRES_USER and POSTGRES_PASSWORD: $(last_error)"
-    rm -r "$dir"
+    rm "$errors"
   fi
   printf '%s' "$obstacle"
 }

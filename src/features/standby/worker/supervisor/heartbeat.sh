@@ -10,7 +10,7 @@ select pg_logical_emit_message(true, 'skep', '') is null from (values (1)) one w
 commit;
 select case when pg_is_in_recovery() then '0/0' else pg_current_wal_flush_lsn() end as beat \\gset"
 
-select_row="select extract(epoch from clock_timestamp()), pg_is_in_recovery(),
+prepare_row="prepare report as select extract(epoch from clock_timestamp()), pg_is_in_recovery(),
   exists(select from pg_stat_wal_receiver where status = 'streaming') or
     exists(select from pg_stat_replication where application_name = '$standby_role' and state = 'streaming'),
   coalesce(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else (select max(replay_lsn)
@@ -27,10 +27,10 @@ select_row="select extract(epoch from clock_timestamp()), pg_is_in_recovery(),
 
 # A session is short, because DROP DATABASE waits only five seconds for other sessions to end.
 print_session() {
-  printf '%s\n' "$commit_heartbeat"
-  for _ in 1 2 3 4 5 6 7 8; do
-    printf '%s\n' "$select_row"
-    sleep 0.25
+  printf '%s\n' "$commit_heartbeat" "$prepare_row"
+  for _ in 1 2 3 4 5; do
+    echo 'execute report;'
+    sleep 0.5
   done
 }
 

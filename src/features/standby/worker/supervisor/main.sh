@@ -34,7 +34,7 @@ prepare_switch() {
   find_switch_cost
   publish_facts
   # The standby needs a moment to fetch a change of the settings.
-  [ "$sync" != on ] || [ $settings_age -gt 5 ] || nap 3
+  [ "$sync" != on ] || [ "$settings_age" -gt 5 ] || nap 3
   # Clients can still write during this checkpoint, and the shutdown's own one is then short.
   sql -c checkpoint
 }
@@ -72,6 +72,8 @@ supervise() {
   upstream='' upstream_password='' last_replayed='' stalled=0
   crashes=0 is_fresh_clone='' clone_pause=4 next_clone_pass=0
   check_image
+  # An older server would refuse the login for this option.
+  [ "$major" -lt 14 ] || session_options="$session_options -c idle_session_timeout=0"
   # It would win over the standby's password file.
   unset PGPASSWORD
 
@@ -79,7 +81,7 @@ supervise() {
   trap 'woken=1' USR1
   trap 'configured=' HUP
   rm -rf "$dir" "$PGDATA/postmaster.pid" && mkdir -m 755 "$dir" && echo $$ >"$dir/pid" || exit
-  for file in state server facts disk fault refusal way; do
+  for file in state server facts disk fault refusal; do
     (umask 077 && : >"$dir/$file") || exit
   done
   install_clone
@@ -89,7 +91,7 @@ supervise() {
   beat_forever &
 
   while :; do
-    woken='' passes=$((passes + 1))
+    woken='' passes=$((passes + 1)) settings_age=$((settings_age + 1))
     obey "$@"
     publish_facts
     if [ -n "$child" ] && ! is_running "$child"; then

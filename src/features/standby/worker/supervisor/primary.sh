@@ -1,7 +1,7 @@
 # Runs the primary. Behaviour: patroni/postgresql/sync.py; PostgreSQL's src/backend/replication/syncrep.c.
 
 # Each clone inherits this mark. Between two marks, a restore may have rewritten the history within one timeline.
-is_of_pair() { [ "$(cat "$PGDATA/skep.pair" 2>/dev/null)" = "$pair" ]; }
+is_of_pair() { [ -s "$PGDATA/skep.pair" ] && read -r mark <"$PGDATA/skep.pair" && [ "$mark" = "$pair" ]; }
 
 # If the swarm's state goes back, this file tells the leader which replica was the primary last.
 # It is written in place, because a full disk must not stop a start.
@@ -25,17 +25,16 @@ END
 
 # Runs again whenever the user's work has changed what it sets up, as the restore of a dump does.
 admit_standby() {
-  {
-    keep_access_rules || return
-    is_of_pair || echo "$pair" | replace_file "$PGDATA/skep.pair" || return
-  } 2>"$dir/errors"
+  is_of_pair || echo "$pair" | replace_file "$PGDATA/skep.pair" 2>"$dir/errors" || return
+  if may_have_new_settings || [ -z "$login" ]; then
+    keep_access_rules 2>"$dir/errors" || return
+    [ -z "$login" ] || offer_settings 2>"$dir/errors" || return
+  fi
   read -r _ _ _ _ _ _ _ _ roles _ <"$dir/server"
   if [ -z "$login" ] || [ "${roles:-$admitted}" != "$admitted" ] || [ ! -s "$PGDATA/skep.login" ]; then
     [ -n "$login" ] || password=$(new_token)
-    admitted=$(create_roles) || return
-    publish way ''
+    admitted=$(create_roles) && offer_settings 2>"$dir/errors" || return
   fi
-  offer_settings 2>"$dir/errors" || return
   login="$port $password $major"
   set_phase primary
 }

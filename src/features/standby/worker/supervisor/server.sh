@@ -54,7 +54,7 @@ start_server() {
   [ "$server_hba" = "$user_hba" ] || options="$options -c hba_file=$server_hba"
 
   # The server writes postmaster.opts once it has accepted its settings.
-  rm -f "$PGDATA/postmaster.pid" "$PGDATA/postmaster.opts"
+  rm -f "$PGDATA/postmaster.pid" "$PGDATA/postmaster.opts" "$dir/settings-read"
   publish server ''
   set_phase starting
   # shellcheck disable=SC2086

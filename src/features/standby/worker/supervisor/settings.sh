@@ -69,20 +69,39 @@ keep_access_rules() {
   [ -z "$child" ] || reload
 }
 
+setting_files='*.conf *.crt *.crl *.key *.pem conf.d/*.conf */*.crt */*.crl */*.key */*.pem skep.login'
+
+# Succeeds if a file may have changed since the last success. Reading them all in each pass would cost several processes.
+may_have_new_settings() {
+  is_new=''
+  [ $((passes % 30)) != 0 ] && [ -e "$dir/settings-read" ] || is_new=1
+  set -f
+  for pattern in . $setting_files; do
+    set +f
+    for file in "$PGDATA"/$pattern "$user_hba"; do
+      # shellcheck disable=SC3013 # Both dash and BusyBox have -nt.
+      [ ! -e "$file" ] || [ "$dir/settings-read" -nt "$file" ] || is_new=1
+    done
+  done
+  [ -n "$is_new" ] && echo >"$dir/settings-read"
+}
+
 # Runs a command in the data directory, with the files that configure the server as further arguments.
 with_setting_files() (
   cd "$PGDATA" || exit
-  for file in *.conf *.crt *.crl *.key *.pem conf.d/*.conf */*.crt */*.crl */*.key */*.pem skep.login; do
+  for file in $setting_files; do
     [ ! -f "$file" ] || set -- "$@" "./$file"
   done
   "$@" </dev/null
 )
 
-read_checksum() { checksum=$(with_setting_files env LC_ALL=C grep -aEiv "$own_settings" | md5sum | tr -d ' -'); }
+read_checksum() {
+  checksum=$(with_setting_files env LC_ALL=C grep -aEiv "$own_settings" | md5sum)
+  checksum=${checksum%% *}
+}
 
 # The primary leaves its files where the standby's query finds them.
 offer_settings() {
-  settings_age=$((settings_age + 1))
   read_checksum
   [ "$checksum" != "$offered" ] || return 0
   with_setting_files tar -cf - | replace_file "$dir/settings.tar" || return

@@ -41,16 +41,12 @@ sql_as() {
 }
 
 # Skep's own role does not depend on the user's variables. The user's superuser only creates and repairs that role.
-# A restore may drop either database. The way that has worked last comes first, because each failure goes to the log.
+# A restore may drop either database. A session in template1 delays CREATE DATABASE, so that comes second.
 sql() {
-  read -r last_way <"$dir/way"
-  : >"${errors:-$dir/errors}"
-  for way in $last_way own:postgres own:template1 user:template1 user:postgres; do
-    sql_as "$way" "$@" 2>>"${errors:-$dir/errors}"
+  for way in own:postgres own:template1 user:postgres user:template1; do
+    sql_as "$way" "$@" 2>"${errors:-$dir/errors}"
     outcome=$?
-    [ $outcome != 2 ] || continue
-    [ "$way" = "$last_way" ] || publish way "$way"
-    return $outcome
+    [ $outcome = 2 ] || break
   done
-  return 2
+  return "$outcome"
 }

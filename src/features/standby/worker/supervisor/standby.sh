@@ -52,7 +52,8 @@ END
 apply_new_settings() {
   [ -n "$has_new_settings" ] || return 0
   has_new_settings=''
-  [ "$(sql -c 'select bool_or(pending_restart) from pg_settings')" = t ] || return 0
+  # A value that the command overrides also counts as pending, although no restart would apply it.
+  [ "$(sql -c "select bool_or(pending_restart) from pg_settings where source <> 'command line'")" = t ] || return 0
   log 'restarting the standby for its new settings'
   stop_server INT
 }
@@ -67,19 +68,20 @@ apply_new_limits() {
 }
 
 lacks_settings() {
-  read_checksum
   [ -n "$upstream_settings" ] && [ "$upstream_settings" != "$checksum" ]
 }
 
 follow_settings() {
-  settings_age=$((settings_age + 1))
+  if may_have_new_settings; then
+    keep_access_rules 2>"$dir/errors" || return
+    read_checksum
+  fi
   if lacks_settings; then
     fetch_settings || return
     has_new_settings=1 settings_age=0
   fi
-  keep_access_rules 2>"$dir/errors" || return
   # A restart ends the sync for a moment. That must not happen while the primary stops, just after a change.
-  [ $settings_age -lt 10 ] || apply_new_settings
+  [ "$settings_age" -lt 10 ] || apply_new_settings
   [ $((passes % 5)) != 0 ] || [ -z "$child" ] || apply_new_limits "$@"
 }
 
@@ -123,6 +125,7 @@ be_standby() {
   ! needs_clone || return
   if [ -z "$child" ]; then
     # The server may refuse to start with a setting that the user has since corrected on the primary.
+    read_checksum
     if lacks_settings; then fetch_settings; fi
     start_server "$@"
   fi
