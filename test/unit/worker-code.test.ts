@@ -22,11 +22,13 @@ const shared = [
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|service-size|stop-task)\./,
   /^src\/manager\/policy\/(bucket-witness|current-task|deployments|equal|same-spec|publish-options)\./,
-  /^src\/manager\/policy\/(variables|keep-variables|spec-texts|object-names)\./,
+  /^src\/manager\/policy\/(variables|keep-variables|spec-texts|object-names|hidden-values|stored-values)\./,
+  // Stored variables refer to each other in Compose's syntax.
+  /^src\/compose\/(stored-variables|interpolate|size|tree|ports)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
-  /^src\/manager\/data\/(anonymous|anonymous-databases|copies|kept-volumes|leases|mirrors|mounts|moves|needed-volumes)\./,
-  /^src\/features\/backups\/manager\/(plans|live-databases)\./,
+  /^src\/manager\/data\/(anonymous|anonymous-databases|copies|kept-volumes|last-backup|leases|mirrors|mounts|moves|needed-volumes)\./,
+  /^src\/features\/backups\/manager\/(plans|history|live-databases)\./,
 ]
 
 /** Returns the source files of a bundle and of its static imports. */

@@ -57,6 +57,7 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   [`${inProject} echo A=1 | skep env import -`, /Stored A/],
   [`${inProject} echo 2 | skep env set B`, /Stored B/],
   [`${inProject} skep env ls --values`, /^B .* 2$/m],
+  [`${inProject} skep env export`, /^B=.?2/m],
   [`${inProject} skep env rm A B`, /^B$/m],
 
   ['skep scale hello_app=1', /hello_app/],
