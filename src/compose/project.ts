@@ -34,7 +34,10 @@ export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' 
   readonly ignored: readonly string[]
 }
 
-export type UsedVariables = Omit<ServiceVariables, 'serviceName'>
+export interface UsedVariables extends Omit<ServiceVariables, 'serviceName' | 'untracked'> {
+  /** Its env files, except a `.env` that has given way to the stored variables. */
+  readonly envFiles: readonly string[]
+}
 
 /** The variables that a project's services use. */
 export interface ProjectVariables {
@@ -44,6 +47,8 @@ export interface ProjectVariables {
   readonly storedTexts: readonly string[]
   /** Returns those of a service, and then those of each `pre_start` hook that has env files of its own. */
   readonly describe: (key: string) => readonly (UsedVariables | undefined)[]
+  /** Those that the `image` of any service names. */
+  readonly inImages: ReadonlySet<string>
   /** @throws {ComposeError} if an unset variable cuts a value of the service, or empties an argument. */
   readonly checkUnset: (key: string) => void
 }

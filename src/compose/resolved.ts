@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../env/own.js'
 import { formatLimit, limits } from '../model/limits.js'
+import { hideInError } from '../model/text/hide-values.js'
 import { describeCutCommand, findCutCommands } from './commands.js'
 import { completeModel } from './complete.js'
 import { toLongForms } from './expand.js'
@@ -41,6 +42,17 @@ const maxDepth = limits.modelDepth.max
  * @throws {ComposeError} with the path of a value that is invalid, or that needs the user's files or variables.
  */
 export function readResolved(json: Value, stack: string, stored: readonly StoredVariable[] = []): Project {
+  try {
+    return readModel(json, stack, stored)
+  } catch (error) {
+    throw hideInError(
+      error,
+      stored.map(({ value }) => value),
+    )
+  }
+}
+
+function readModel(json: Value, stack: string, stored: readonly StoredVariable[]): Project {
   if (!isMapping(json))
     throw new ComposeError(
       "the body must be a JSON object, as 'docker compose config --format json' prints it",
@@ -75,7 +87,10 @@ export function readResolved(json: Value, stack: string, stored: readonly Stored
   const variables: ProjectVariables = {
     stored,
     storedTexts: stored.map(({ value }) => value),
-    describe: (key) => [{ groups: uses.describe(key, model.services[key]), absentEnvFiles: [] }],
+    describe: (key) => [
+      { groups: uses.describe(key, model.services[key]), absentEnvFiles: [], envFiles: [] },
+    ],
+    inImages: uses.inImages,
     checkUnset(key) {
       for (const { refusal } of uses.list(key, model.services[key]).values()) if (refusal) throw refusal
     },

@@ -44,11 +44,14 @@ export class VariableUses {
   readonly #byEntry = new Map<string, Map<string, Variable>>()
   /** The entries of the services that each service extends. Services of different files may share a name. */
   readonly #bases = new Map<string, Set<string>>()
+  /** The variables that the `image` of any service names. */
+  readonly inImages = new Set<string>()
 
   /** Returns a lookup that records each variable for the value at `path`. */
   observe(find: FindVariable, path: Path): Lookup {
     return (name) => {
       this.note([name], find, path)
+      if (path[0] === 'services' && path[2] === 'image') this.inImages.add(name)
       return find(name)?.value
     }
   }

@@ -1,5 +1,5 @@
 import type { Stack } from '../compose/stack/stack.js'
-import { hideValues, isUnmistakable } from '../model/text/hide-values.js'
+import { hideInError, hideValues, isUnmistakable } from '../model/text/hide-values.js'
 import { readContext, type Preparation } from './context.js'
 import { buildStack, applyEdit, createFirstDraft, type DeployStep, type StackDraft } from './draft.js'
 import * as images from './image-steps.js'
@@ -31,13 +31,24 @@ const steps: readonly DeployStep[] = [
   images.storeBuilds,
 ]
 
+interface PreparedStack {
+  readonly stack: Omit<Stack, 'unused'>
+  readonly draft: StackDraft
+}
+
 /**
  * Turns a project into the specs to deploy, with all defaults and checks. It changes no object of the swarm.
  * @throws {ComposeError | SwarmError} if the project cannot be deployed.
  */
-export async function prepareStack(
-  preparation: Preparation,
-): Promise<{ readonly stack: Omit<Stack, 'unused'>; readonly draft: StackDraft }> {
+export async function prepareStack(preparation: Preparation): Promise<PreparedStack> {
+  try {
+    return await runSteps(preparation)
+  } catch (error) {
+    throw hideInError(error, preparation.project.variables.storedTexts)
+  }
+}
+
+async function runSteps(preparation: Preparation): Promise<PreparedStack> {
   const values = preparation.project.variables.storedTexts.filter(isUnmistakable)
   const hide = (text: string) => hideValues(text, values)
   const context = await readContext({ ...preparation, warn: (text) => preparation.warn(hide(text)) })

@@ -6,7 +6,7 @@ import { toServiceNames } from '../compose/stack/adapt/swarm-names.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { mapValues } from '../env/own.js'
 import { originsFeature, variablesFeature } from '../model/cluster/cluster-version.js'
-import { hasValue, type ServiceVariables } from '../model/stacks/variables.js'
+import { hasValue, type ServiceVariables, type UntrackedFiles } from '../model/stacks/variables.js'
 import type { Api } from '../routes/call.js'
 import { fetchCaller } from './caller.js'
 
@@ -15,6 +15,9 @@ export interface DescribedVariables {
   /** For a swarm that records no origins: see `StackSource.variables`. */
   readonly filled?: readonly string[]
 }
+
+/** Returns those of these env files that Git does not track, with the ID of their checkout. */
+export type FindUntracked = (envFiles: readonly string[]) => Promise<UntrackedFiles>
 
 /**
  * @param selected the keys of the services to deploy.
@@ -26,14 +29,21 @@ export async function describeVariables(
   project: Project,
   selected: readonly string[],
   changeVariable: readonly string[] = [],
+  findUntracked?: FindUntracked,
 ): Promise<DescribedVariables> {
   const { model, variables, inputs } = project
-  const services = selected.flatMap((key) => {
+  const uses = selected.flatMap((key) => {
     variables.checkUnset(key)
     const names = toServiceNames(model.name, key, model.services[key])
     return variables
       .describe(key)
       .flatMap((used, index) => (used === undefined ? [] : { serviceName: names[index] ?? '', ...used }))
+  })
+  const allEnvFiles = new Set(uses.flatMap(({ envFiles }) => envFiles))
+  const untracked = await findUntracked?.([...allEnvFiles])
+  const services = uses.map(({ envFiles: own, ...service }): ServiceVariables => {
+    const envFiles = own.filter((path) => untracked?.envFiles.includes(path))
+    return untracked && envFiles.length > 0 ? { ...service, untracked: { ...untracked, envFiles } } : service
   })
   const { clusterVersion = 1 } = await fetchCaller(api)
   if (clusterVersion < variablesFeature.since) return { fields: {} }

@@ -1,6 +1,7 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { ownValue } from '../../env/own.js'
 import type { StackCopyTerms } from '../../model/objects.js'
+import { hideInError } from '../../model/text/hide-values.js'
 import { findCutCommands } from '../../compose/commands.js'
 import { completeModel } from '../../compose/complete.js'
 import type { Project, ProjectInputs, ProjectVariables } from '../../compose/project.js'
@@ -32,6 +33,14 @@ import { readEnvironment, type ProjectEnvironment } from './variables.js'
  * @throws {ComposeError} with the file, line and key of the invalid value.
  */
 export function loadProject(source: ProjectSource): Project & { readonly inputs: ProjectInputs } {
+  try {
+    return loadSource(source)
+  } catch (error) {
+    throw hideInError(error, source.stored?.variables.map(({ value }) => value) ?? [])
+  }
+}
+
+function loadSource(source: ProjectSource): Project & { readonly inputs: ProjectInputs } {
   const { files, readFile } = source
   const warnings = new Set<string>()
   const warn = (text: string) => void warnings.add(text)
@@ -139,10 +148,13 @@ function describeUses(
       const { service, passed, passedToHooks = [] } = active.get(key) ?? {}
       const groups = [...uses.describe(key, service), ...(passed?.groups ?? [])]
       const ofHooks = passedToHooks.map(
-        (hook) => hook && { groups: hook.groups, absentEnvFiles: hook.absentEnvFiles },
+        (hook) =>
+          hook && { groups: hook.groups, absentEnvFiles: hook.absentEnvFiles, envFiles: hook.envFiles },
       )
-      return [{ groups, absentEnvFiles: passed?.absentEnvFiles ?? [] }, ...ofHooks]
+      const { absentEnvFiles = [], envFiles = [] } = passed ?? {}
+      return [{ groups, absentEnvFiles, envFiles }, ...ofHooks]
     },
+    inImages: uses.inImages,
     checkUnset(key) {
       const { service = {} } = active.get(key) ?? {}
       const candidates = uses.listEntries(key, service).flatMap((entry) => spoiled.get(entry) ?? [])

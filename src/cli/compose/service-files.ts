@@ -5,6 +5,7 @@ import type { ServiceModel } from '../../compose/keys/types.js'
 import { withLocation, type Positions } from '../../compose/positions.js'
 import type { UsedVariables } from '../../compose/project.js'
 import { groupVariables, toVariable, type Variable } from '../../compose/variable-uses.js'
+import { passStoredAdvice } from '../../model/stacks/variables.js'
 import { createLookup, parseEnvFile, parseRawEnvFile, reportUnset, startVariables } from './env-file.js'
 import type { LoadContext } from './load.js'
 import type { ProjectEnvironment } from './variables.js'
@@ -95,6 +96,7 @@ function readEnvFiles(
   const { scope, variables: assigned } = startVariables(lookup, reader.size, warn)
 
   const passed = new Map<string, Variable & { readonly envFile: string }>()
+  const envFiles: string[] = []
   const absentEnvFiles: string[] = []
   for (const { path, format, required } of files) {
     const envFile = posix.relative(directory, path)
@@ -113,6 +115,9 @@ function readEnvFiles(
       continue
     }
 
+    if (required && stored.size > 0 && reader.text(path) === undefined)
+      throw new Error(`cannot find ${path}: restore it, or ${passStoredAdvice}`)
+    envFiles.push(envFile)
     assigned.clear()
     const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
     if (required || reader.text(path) !== undefined) parse(path, readRequired(path, context), scope)
@@ -130,6 +135,7 @@ function readEnvFiles(
     environment: { ...Object.fromEntries(scope.variables), ...written },
     passed: {
       groups: groupVariables(used.map(([name, { origin, envFile }]) => ({ name, origin, envFile }))),
+      envFiles,
       absentEnvFiles,
       refusal: used.find(([, { refusal }]) => refusal !== undefined)?.[1].refusal,
     },

@@ -38,6 +38,7 @@ import { pullHeaders } from './registry-headers.js'
 import { flagWording } from './wording.js'
 import { readGitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
+import { findUntracked } from './untracked-files.js'
 import { env } from '../env.js'
 import { getTarget } from '../target.js'
 import { listNamedServices } from '../names/index.js'
@@ -107,7 +108,9 @@ export async function deploy(
   const [{ isDeployer, images, user, environment }, source, variables] = await Promise.all([
     getBuildEngine(api, options.buildOn),
     mustKeepSources(api, loaded, { ...options, selected, isWhole }),
-    describeVariables(api, loaded, selected, options.changeVariable),
+    describeVariables(api, loaded, selected, options.changeVariable, (paths) =>
+      findUntracked(loaded.directory, paths),
+    ),
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
   const flagged = withFlags(proxied, options)

@@ -1,8 +1,8 @@
 // A Git repository's config can name commands to run, such as filters. Anyone who can write to the project's directory
 // can set them, including a container that mounts it. So this module keeps Git from running any of them.
 import { execFile } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { userDirectory } from '../../client/user-directory.js'
 
@@ -26,6 +26,16 @@ export async function readGitMessage(directory: string): Promise<string | undefi
   } catch {
     // A project needs neither Git nor a commit.
     return undefined
+  }
+}
+
+/** Whether Git tracks a file. For a symbolic link, the target counts. */
+export async function isTracked(path: string): Promise<boolean> {
+  try {
+    const file = realpathSync(path)
+    return (await git(dirname(file), ['--literal-pathspecs', 'ls-files', '--', basename(file)])) !== ''
+  } catch {
+    return false
   }
 }
 

@@ -23,6 +23,7 @@ import { isUntouched, describeGitLag, storeFiles } from '../lifecycle/checkout.j
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
 import { startDeadline } from '../deploy/timeout.js'
+import { listLostTags, withDeployedImage } from './deployed-tag.js'
 import { describeImage } from './one-off.js'
 import { listNamedServices } from '../names/index.js'
 
@@ -81,8 +82,10 @@ export async function withFileVersion(
   const owners = namespaceKeys.map(([namespace]) => findNamespaceOwner(model, key, namespace))
   const keys = [...new Set([key, ...owners])]
   const planOnly = { ...options, ...likeUp, services: keys, leaveData: options.replaced }
-  return deploy(api, project, planOnly, async (calls, remarks, stack) => {
+  let isPlanned = false
+  const runPlanned: Parameters<typeof deploy>[3] = async (calls, remarks, stack) => {
     const { changes } = await calls.plan()
+    isPlanned = true
     const spec = stack.services.find(({ Name }) => Name === getServiceName(key)) ?? {}
     const planned = changes.find(({ kind, name }) => kind === 'service' && name === spec.Name)
     const differs = announce(key, spec, planned, remarks)
@@ -92,6 +95,16 @@ export async function withFileVersion(
     await createNetworks(api, stack.networks, changes)
     const placed = current === undefined ? constrainToDataNodes(spec, stack.dataNodes) : spec
     return run({ ...current, spec: await storeFiles(api, placed, stack, changes) })
+  }
+
+  return deploy(api, project, planOnly, runPlanned).catch(async (error: unknown) => {
+    // A build would take the tag of the release.
+    const lost = isPlanned || options.build ? [] : listLostTags(error, project)
+    const released = lost.length > 0 ? await withDeployedImage(api, project, key) : undefined
+    if (released === undefined) throw error
+    console.error(`! using the deployed image, because your shell does not set ${lost.join(', ')}`)
+    const changeVariable = [...(options.changeVariable ?? []), ...lost]
+    return deploy(api, released, { ...planOnly, build: false, changeVariable }, runPlanned)
   })
 }
 

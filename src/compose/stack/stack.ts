@@ -1,4 +1,5 @@
 import type { Dependency } from '../../model/stacks/dependencies.js'
+import { hideInError } from '../../model/text/hide-values.js'
 import type { ComposeService, StackSource, UnsetVariables } from '../../model/objects.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
@@ -45,6 +46,14 @@ export interface Stack {
  * @throws {ComposeError} for features that a swarm cannot provide.
  */
 export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwners): Stack {
+  try {
+    return translateProject(project, readFile, deployed)
+  } catch (error) {
+    throw hideInError(error, project.variables.storedTexts)
+  }
+}
+
+function translateProject(project: Project, readFile: ReadFile, deployed: PortOwners | undefined): Stack {
   const { positions } = project
   checkDeploymentSize(project)
   const { model, unused } = adaptToSwarm(project, deployed)

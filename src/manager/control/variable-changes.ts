@@ -6,9 +6,18 @@ import type { Baseline, Origins } from './variable-records.js'
 /**
  * `lost`: the variable had a value. `unstored`: only the ignored `.env` has it. `replaced`: a local value would take the
  * place of the stored one. `added`: an env file that the last deployment lacked brings it. `overridden`: the service
- * runs on a local value, and would get an older stored one.
+ * runs on a local value, and would get an older stored one. `unset`: it had a value from the shell. `unpassed`: it is
+ * stored, but its env file no longer passes it on. `foreign`: the untracked env file of another checkout would change it.
  */
-export type ChangeKind = 'lost' | 'unstored' | 'replaced' | 'added' | 'overridden'
+export type ChangeKind =
+  | 'lost'
+  | 'unset'
+  | 'unpassed'
+  | 'foreign'
+  | 'unstored'
+  | 'replaced'
+  | 'added'
+  | 'overridden'
 
 export interface VariableChange {
   readonly kind: ChangeKind
@@ -44,11 +53,11 @@ export interface ServiceFacts {
 
 export function findUnaskedChanges(facts: ServiceFacts): readonly VariableChange[] {
   const { before, now, running, isComplete } = facts
-  const changes: VariableChange[] = []
+  const changes = new Map<string, VariableChange>()
   const judgeEach = (names: Iterable<string>, judge: typeof judgeNamed) => {
     for (const name of new Set(names)) {
       const kind = judge(name, facts)
-      if (kind !== undefined) changes.push({ kind, name })
+      if (kind !== undefined && !changes.has(name)) changes.set(name, { kind, name })
     }
   }
   judgeEach(now.named.keys(), judgeNamed)
@@ -57,7 +66,8 @@ export function findUnaskedChanges(facts: ServiceFacts): readonly VariableChange
   // A removed stack has no spec, so only the record tells its variables.
   if (isComplete) judgeEach(before?.passed.keys() ?? [], judgeVanished)
   else judgeEach(before?.named.keys() ?? [], judgeFilledIn)
-  return changes
+  judgeEach([...now.passed.keys(), ...(before?.passed.keys() ?? [])], judgeUntracked)
+  return [...changes.values()]
 }
 
 /** Judges a variable that the Compose files name, as in `${NAME:-default}`. */
@@ -66,7 +76,10 @@ function judgeNamed(name: string, facts: ServiceFacts): ChangeKind | undefined {
   const origin = now.named.get(name)
   if (origin === 'store') return wasOverridden(name, facts) ? 'overridden' : undefined
   if (hasValue(origin)) return stored.has(name) ? 'replaced' : undefined
-  if (hadValue(name, facts)) return origin === 'ignored' ? 'unstored' : 'lost'
+  if (hadValue(name, facts)) {
+    if (facts.isComplete && before?.namesFromShell.has(name)) return 'unset'
+    return origin === 'ignored' ? 'unstored' : 'lost'
+  }
 
   // `.env` may hold a colleague's settings, or a value that the user has forgotten to store. If the stack has done
   // without the variable, it goes on so. Otherwise only the user knows.
@@ -108,7 +121,8 @@ function judgePassed(name: string, facts: ServiceFacts): ChangeKind | undefined 
 function judgeVanished(name: string, facts: ServiceFacts): ChangeKind | undefined {
   const { before, now, running, next, stored } = facts
   if (before === undefined || next.environment.has(name) || now.absentEnvFiles.length === 0) return undefined
-  const kind = now.passed.get(name)?.origin === 'ignored' ? 'unstored' : 'lost'
+  let kind: ChangeKind = stored.has(name) ? 'unpassed' : 'lost'
+  if (now.passed.get(name)?.origin === 'ignored') kind = 'unstored'
   const earlier = before.passed.get(name)
   if (earlier === undefined) {
     // Without origins, any variable may have come from the absent file.
@@ -120,6 +134,43 @@ function judgeVanished(name: string, facts: ServiceFacts): ChangeKind | undefine
     !now.absentEnvFiles.includes(earlier.envFile) &&
     [...now.passed.values()].some(({ envFile }) => envFile === earlier.envFile)
   return isFileThere ? undefined : kind
+}
+
+/**
+ * Judges a variable of an env file that Git does not track. If this checkout has deployed the running values, a
+ * difference is an edit. Otherwise the file may be for development, or out of date.
+ */
+function judgeUntracked(name: string, facts: ServiceFacts): ChangeKind | undefined {
+  const { before, now, running, next, stored } = facts
+  if (before === undefined || stored.size === 0) return undefined
+  const { envFiles, checkoutIds } = now.untracked
+  if (checkoutIds.some((id) => before.untracked.checkoutIds.includes(id))) return undefined
+  const [earlier, passed] = [before.passed.get(name), now.passed.get(name)]
+  if (!envFiles.some((path) => path === earlier?.envFile || path === passed?.envFile)) return undefined
+  if (passed?.origin === 'store') return undefined
+
+  const [runningValue, nextValue] = [running.environment.get(name), next.environment.get(name)]
+  if (passed === undefined) {
+    // The Compose file may have taken the variable over, or somebody has removed it from the store.
+    const wasRemoved = earlier?.origin === 'store' && !stored.has(name)
+    return nextValue === undefined && hasValue(earlier?.origin) && !wasRemoved ? 'foreign' : undefined
+  }
+  if (runningValue === undefined) {
+    const isAdded = earlier === undefined && before.untracked.envFiles.includes(passed.envFile)
+    return isAdded ? 'foreign' : undefined
+  }
+  return [runningValue, withRotations(runningValue, facts)].includes(nextValue ?? '') ? undefined : 'foreign'
+}
+
+/** Updates the stored values in a text, because an env file may refer to a password that somebody has rotated. */
+function withRotations(text: string, { now, stored }: ServiceFacts): string {
+  let result = text
+  for (const name of now.named.keys()) {
+    const { value = '', knownValues = [] } = stored.get(name) ?? {}
+    const former = knownValues.find((known) => known !== '' && known !== value && result.includes(known))
+    if (former !== undefined) result = result.split(former).join(value)
+  }
+  return result
 }
 
 /** Judges a variable of a client that has filled in its variables elsewhere. Only the specs show what has changed. */

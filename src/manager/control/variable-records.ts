@@ -1,6 +1,14 @@
 // Reads and writes what a stack's history says about the variables of its services.
-import { hasValue, type ServiceVariables, type VariableOrigin } from '../../model/stacks/variables.js'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  hasValue,
+  type ServiceVariables,
+  type UntrackedFiles,
+  type VariableOrigin,
+} from '../../model/stacks/variables.js'
 import type { Deployment } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { splitPair } from '../../model/text/key-value.js'
 import type { View } from '../../store/store.js'
 import { findOpenDeployment, isAttempted, listDeployments } from '../policy/deployments.js'
 import { listExpandedVariables } from '../policy/stored-values.js'
@@ -17,6 +25,7 @@ export interface Origins {
   /** Those that an `env_file` passes on. */
   readonly passed: ReadonlyMap<string, { readonly origin: RecordedOrigin; readonly envFile: string }>
   readonly absentEnvFiles: readonly string[]
+  readonly untracked: UntrackedFiles
 }
 
 /** The variables that a service had in an earlier deployment. */
@@ -25,6 +34,8 @@ export interface Baseline extends Origins {
   readonly knows: 'origins' | 'names' | 'nothing'
   /** The variables that had a value in any service's Compose file. */
   readonly namesInStack: ReadonlySet<string>
+  /** Those of them that came from the shell. */
+  readonly namesFromShell: ReadonlySet<string>
   readonly deployedAtMs: number
 }
 
@@ -39,7 +50,8 @@ export function toOrigins(variables: ServiceVariables | undefined): Origins {
       else passed.set(name, { origin, envFile })
     }
   }
-  return { named, passed, absentEnvFiles: variables?.absentEnvFiles ?? [] }
+  const { absentEnvFiles = [], untracked = { envFiles: [], checkoutIds: [] } } = variables ?? {}
+  return { named, passed, absentEnvFiles, untracked }
 }
 
 /** Returns a function that lists the baselines of a service. The list is empty for a new stack. */
@@ -84,6 +96,7 @@ function indexRecord(
     ...filled.flatMap(({ names }) => names),
     ...sources.flatMap(({ variables: names = [] }) => names),
   ])
+  const namesFromShell = new Set(filled.flatMap(({ origin, names }) => (origin === 'shell' ? names : [])))
 
   return (serviceName: string): Baseline => {
     const recorded = byService.get(serviceName)
@@ -96,7 +109,7 @@ function indexRecord(
     let knows: Baseline['knows'] = 'nothing'
     if (recorded !== undefined) knows = 'origins'
     else if (source !== undefined) knows = 'names'
-    return { ...origins, named, knows, namesInStack, deployedAtMs }
+    return { ...origins, named, knows, namesInStack, namesFromShell, deployedAtMs }
   }
 }
 
@@ -123,8 +136,9 @@ export function recordVariables(
   const { isComplete = false, services = [] } = spec.variables ?? {}
   for (const service of services) {
     const before = byService.get(service.serviceName)
-    const isPartial = !isComplete && before !== undefined
-    byService.set(service.serviceName, isPartial ? addEarlier(service, before, spec) : service)
+    if (before === undefined) byService.set(service.serviceName, service)
+    else if (isComplete) byService.set(service.serviceName, addCheckouts(view, service, before, last))
+    else byService.set(service.serviceName, addEarlier(service, before, spec))
   }
 
   const serviceNames = new Set(view.services.by('stack', stack).map((service) => service.spec.Name))
@@ -136,6 +150,31 @@ export function recordVariables(
     serviceVariables: variables,
     storedValues: Object.fromEntries(stored.map(({ name, value }) => [name, value])),
   }
+}
+
+/** Each run of CI may have a new checkout. */
+const maxCheckouts = 20
+
+/** While the values of the untracked env files stay the same, the files of earlier checkouts are still up to date. */
+function addCheckouts(
+  view: View,
+  now: ServiceVariables,
+  before: ServiceVariables,
+  last: Deployment | undefined,
+): ServiceVariables {
+  const { serviceName, untracked } = now
+  if (untracked === undefined || before.untracked === undefined) return now
+  const groups = [...before.groups, ...now.groups].filter(({ envFile = '' }) =>
+    untracked.envFiles.includes(envFile),
+  )
+  const names = new Set(groups.flatMap((group) => group.names))
+  const listValues = (spec: ServiceSpec | undefined) =>
+    spec?.TaskTemplate?.ContainerSpec?.Env?.filter((entry) => names.has(splitPair(entry)[0])).sort()
+  const [service] = view.services.by('name', serviceName.toLowerCase())
+  const earlier = last?.services.find(({ Name }) => Name === serviceName)
+  if (!isDeepStrictEqual(listValues(earlier), listValues(service?.spec))) return now
+  const checkoutIds = [...new Set([...untracked.checkoutIds, ...before.untracked.checkoutIds])]
+  return { ...now, untracked: { ...untracked, checkoutIds: checkoutIds.slice(0, maxCheckouts) } }
 }
 
 /** A model does not show the variables that its author has filled in, so the record keeps them. */

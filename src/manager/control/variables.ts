@@ -6,7 +6,7 @@ import { badRequest, wrongState, type SwarmError } from '../../model/errors.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import type { ServiceVariables } from '../../model/stacks/variables.js'
+import { passStoredAdvice, type ServiceVariables } from '../../model/stacks/variables.js'
 import { splitPair } from '../../model/text/key-value.js'
 import type { View } from '../../store/store.js'
 import { listTexts } from '../policy/spec-texts.js'
@@ -145,6 +145,12 @@ function nameVariables(names: readonly string[]): string {
 const explanations: Readonly<Record<ChangeKind, (stack: string, variables: string) => string>> = {
   lost: (stack, variables) =>
     `${stack} would lose ${variables}, which had a value: set each as before, or store it with 'skep env set'`,
+  unset: (stack, variables) =>
+    `${stack} would lose ${variables}, which had a value from the shell: set each in your shell again. Only if a value is the same for every deployment, store it with 'skep env set'`,
+  unpassed: (stack, variables) =>
+    `${stack} would lose ${variables}, because the stored variables replace no env file other than .env: restore that file, or ${passStoredAdvice}`,
+  foreign: (stack, variables) =>
+    `${stack} would change ${variables} from an env file that is not in Git, and that may be meant for this checkout only: get the file that ${stack} was deployed with`,
   unstored: (stack, variables) =>
     `${stack} stores its variables, so it does not read ${variables} from .env: store each with 'skep env set', or the whole file with 'skep env import .env' if it has the right values for ${stack}`,
   replaced: (stack, variables) =>

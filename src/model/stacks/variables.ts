@@ -19,6 +19,15 @@ export interface ServiceVariables {
   readonly groups: readonly VariableGroup[]
   /** The service's env files that were missing, had no variable, or gave way to the stored variables. */
   readonly absentEnvFiles: readonly string[]
+  /** Absent if Git tracks all of the service's env files. */
+  readonly untracked?: UntrackedFiles
+}
+
+/** The env files of which each checkout has its own. */
+export interface UntrackedFiles {
+  readonly envFiles: readonly string[]
+  /** The checkouts whose files give the service its values, newest first. A client names only its own. */
+  readonly checkoutIds: readonly string[]
 }
 
 /** What a client says about the variables that it has filled into a stack. */
@@ -47,3 +56,7 @@ export const selectsProject = (name: string): boolean =>
 
 /** A shorter value, such as `1` or `info`, also occurs in texts that have nothing to do with its variable. */
 export const distinctLength = 8
+
+/** The stored variables replace no other env file, because a service must not get the passwords of another by accident. */
+export const passStoredAdvice =
+  'write `env_file: .env` to pass on all stored variables, or list some under `environment`'

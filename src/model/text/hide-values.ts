@@ -1,5 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { hidden } from '../access/visibility.js'
+import { SwarmError } from '../errors.js'
 import { distinctLength } from '../stacks/variables.js'
 
 const isWordCharacter = (char: string | undefined) => char !== undefined && /[\p{L}\p{N}]/u.test(char)
@@ -31,6 +32,27 @@ export function hideValues(text: string, values: readonly string[]): string {
     shownUntil = Math.max(shownUntil, end)
   }
   return result + text.slice(shownUntil)
+}
+
+/** The places where a message repeats its input: `invalid port "INPUT"`, `: INPUT is not a path` and `has no INPUT`. */
+const repeatedInput = /"(?:[^"\\]|\\.)*"|(?<=: )\S+(?= is not )|(?<= has no )\S+$/g
+
+/**
+ * Hides stored values in an error's message, and returns the error. A value such as `1` or `web` is hidden only where the
+ * message repeats its input. An error with remedies stays whole, because the user must be able to copy them.
+ */
+export function hideInError(error: unknown, values: readonly string[]): unknown {
+  if (!(error instanceof Error)) return error
+  if (error instanceof SwarmError && error.details.remedies?.length) return error
+  const text = hideValues(error.message, values.filter(isUnmistakable))
+  const message = text.replaceAll(repeatedInput, (input) => {
+    // A parser may report only a part of a value, such as the text after a colon.
+    const part = input.replaceAll('"', '')
+    const isPart = part.length >= distinctLength && values.some((value) => value.includes(part))
+    return hideValues(input, isPart ? [part] : values)
+  })
+  if (message !== error.message) error.message = message
+  return error
 }
 
 /** Each word costs a search through every text. */

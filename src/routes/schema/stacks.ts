@@ -97,6 +97,15 @@ const VariableGroupSchema = requestStruct(
   'Variables with the same origin.',
 )
 
+const UntrackedFilesSchema = requestStruct(
+  'StackUntrackedFiles',
+  {
+    envFiles: list(text('A path.'), 'The env files that Git does not track.'),
+    checkoutIds: list(text('Any text that stays the same for one checkout.'), 'The checkout that has them.'),
+  },
+  'Once a stack stores variables, such files change values only from a checkout that has deployed the current ones.',
+)
+
 const VariableReportSchema = requestStruct(
   'StackVariableReport',
   {
@@ -108,6 +117,7 @@ const VariableReportSchema = requestStruct(
           serviceName: text('Name of a service of the stack.'),
           groups: list(VariableGroupSchema, 'Its variables.'),
           absentEnvFiles: list(text('A path.'), 'Its env files that were missing, empty or not read.'),
+          untracked: optional(UntrackedFilesSchema),
         },
         'The variables of a service.',
       ),

@@ -1,6 +1,6 @@
 // The ordinary steps of a team lose, replace and print no variable. Each test follows the advice of its refusal.
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -143,6 +143,62 @@ test('the variables of a team', async (t) => {
     await shop.ok('env set SECRET_KEY=dev')
     await shop.ok('deploy -d', shell)
     assert.equal((await shop.environment())['KEY'], 'dev')
+  })
+
+  await t.test("a colleague's own env file swaps nothing, but a committed one may change", async () => {
+    const [ann, bob] = [checkout('ann'), checkout('bob')]
+    for (const clone of [ann, bob]) clone.compose({ env_file: 'prod.env' }, { name: 'ann' })
+    await ann.ok('env set KEY=production')
+    for (const stripe of ['old', 'live']) {
+      ann.write('prod.env', `STRIPE=${stripe}\nMAIL=a\n`)
+      await ann.ok('deploy -d')
+    }
+    execFileSync('git', ['init', '--quiet'], { cwd: bob.directory })
+    bob.write('prod.env', 'STRIPE=test\n')
+    await bob.refused('deploy -d', /would change the variables MAIL, STRIPE .*not in Git.*get the file/)
+    assert.deepEqual(await ann.environment(), { MAIL: 'a', STRIPE: 'live' })
+    execFileSync('git', ['add', 'prod.env'], { cwd: bob.directory })
+    await bob.ok('deploy -d')
+    assert.deepEqual(await ann.environment(), { STRIPE: 'test' })
+  })
+
+  await t.test('the stored variables can take over from any env file', async () => {
+    const shop = checkout('imported')
+    shop.compose({ env_file: 'prod.env' })
+    shop.write('prod.env', 'A=1\nB=2\n')
+    await shop.ok('deploy -d')
+    await shop.ok(`env import ${shop.path('prod.env')}`)
+    rmSync(shop.path('prod.env'))
+    await shop.refused('deploy -d', /cannot find .*prod.env: .*write `env_file: .env`/)
+    shop.write('prod.env', '')
+    const advice = await shop.refused('deploy -d', /would lose the variables A, B, .*write `env_file: .env`/)
+    assert.doesNotMatch(advice, /env set/)
+    shop.compose({ env_file: '.env' })
+    await shop.ok('deploy -d')
+    assert.deepEqual(await shop.environment(), { A: '1', B: '2' })
+  })
+
+  await t.test('an error does not print a stored value', async () => {
+    const shop = checkout('invalid')
+    shop.compose({})
+    await shop.ok('env set PW=Sesame-0pen')
+    for (const web of [{ image: 'r/${PW}' }, { mem_limit: '${PW}' }]) {
+      shop.compose(web)
+      assert.doesNotMatch(await shop.refused('deploy -d', /\(hidden\)/), /sesame/i)
+    }
+  })
+
+  await t.test("a tag from CI's shell is not to be stored, and a task gets the deployed image", async () => {
+    const shop = checkout('tagged')
+    const image = 'app:${TAG:-1}'
+    const web = { image, environment: { PW: '${PW:-admin}' } }
+    shop.write('compose.yaml', JSON.stringify({ services: { web, migrate: { image, profiles: ['tools'] } } }))
+    await shop.ok('deploy -d', { TAG: '7', PW: 'x' })
+    await shop.refused('deploy -d', /the variable TAG, [^:]*: set each in your shell again/, { PW: 'x' })
+    for (const key of ['web', 'migrate'])
+      assert.match(await shop.ok(`run -d ${key} true`, { PW: 'x' }), /Running .*app:7/)
+    await shop.refused('run -d web true', /would lose the variables PW, TAG/)
+    await shop.ok('deploy -d', { TAG: '8', PW: 'x' })
   })
 
   await t.test('an automatic rollback restores the values that have worked, and says so', async () => {

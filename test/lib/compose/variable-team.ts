@@ -25,6 +25,8 @@ export interface Clone {
   /** Its other files, by name. */
   readonly files?: Texts
   readonly shell?: Texts
+  /** Names the checkout, if Git tracks none of those files. */
+  readonly owner?: string
   /** The flags `--env-file` and `--change-variable`. */
   readonly envFiles?: readonly string[]
   readonly changeVariable?: readonly string[]
@@ -87,7 +89,7 @@ export class Team extends Fixture {
   }
 
   async deploy(clone: Clone): Promise<void> {
-    await this.apply(this.load(clone), clone.changeVariable)
+    await this.apply(this.load(clone), clone.changeVariable, clone.owner)
   }
 
   /** Deploys a model as the API does. */
@@ -95,9 +97,13 @@ export class Team extends Fixture {
     await this.apply(readResolved({ services: { web } }, 'shop', this.stored), changeVariable)
   }
 
-  async apply(project: Project, changeVariable?: readonly string[]): Promise<void> {
+  async apply(project: Project, changeVariable?: readonly string[], owner?: string): Promise<void> {
     this.output += project.warnings.join()
-    const { fields } = await describeVariables(api, project, ['web'], changeVariable)
+    const { fields } = await describeVariables(api, project, ['web'], changeVariable, (envFiles) =>
+      Promise.resolve(
+        owner === undefined ? { envFiles: [], checkoutIds: [] } : { envFiles, checkoutIds: [owner] },
+      ),
+    )
     await this.#store({ ...toStack(withLiteralStoredValues(project), () => undefined), ...fields })
   }
 

@@ -24,7 +24,7 @@ test('the record outlasts the removal of its stack', async () => {
   const web = { image, env_file: [optional('a.env')], environment: { PW: '${PW:-admin}' } }
   await team.deploy({ web, files: { 'a.env': 'A=1' }, shell: { PW: 'x' } })
   await team.control.removeStack({ name: 'shop', dryRun: false, withVolumes: false })
-  await assert.rejects(team.deploy({ web }), /would lose the variables A, PW,/)
+  await assert.rejects(team.deploy({ web }), /would lose the variable PW,.*would lose the variable A,/)
 })
 
 test("a colleague's optional env file neither replaces nor extends the stored variables", async () => {
@@ -125,4 +125,54 @@ test('a stack without recorded origins does not fall back to a stored value that
   await team.set({ PW: 'current' })
   await team.deploy(clone)
   assert.deepEqual(team.environment, { URL: 'db://app:current@db' })
+})
+
+test('an untracked env file changes values only from a checkout that has deployed the current ones', async () => {
+  const team = new Team()
+  const deploy = (owner: string, text: string, changeVariable: readonly string[] = []) =>
+    team.deploy({ web: { image, env_file: 'prod.env' }, files: { 'prod.env': text }, owner, changeVariable })
+  await team.set({ KEY: 'production' })
+  await deploy('ann', 'STRIPE=live\nMAIL=a')
+  await assert.rejects(deploy('bob', 'STRIPE=test\nDEBUG=1'), /change the variables DEBUG, MAIL, STRIPE from/)
+  await deploy('bob', 'STRIPE=live\nMAIL=a')
+  await deploy('ann', 'STRIPE=rotated')
+  await assert.rejects(deploy('bob', 'STRIPE=live\nMAIL=a'), /change the variables MAIL, STRIPE from/)
+  await deploy('bob', 'STRIPE=new', ['STRIPE'])
+  await assert.rejects(deploy('ann', 'STRIPE=rotated'), /change the variable STRIPE from/)
+  assert.deepEqual(team.environment, { STRIPE: 'new' })
+})
+
+test("another checkout's env file may follow a stored password, but not uncover the value of an earlier file", async () => {
+  const team = new Team()
+  const web = { image, env_file: ['base.env', 'prod.env'] }
+  const files = { 'base.env': 'MODE=test', 'prod.env': 'MODE=live\nURL=db://${PW}@db' }
+  await team.set({ PW: 'first' })
+  await team.deploy({ web, files, owner: 'ann' })
+  await team.set({ PW: 'second' })
+  await team.deploy({ web, files, owner: 'bob' })
+  const lacking = { ...files, 'prod.env': 'URL=db://${PW}@db' }
+  await assert.rejects(team.deploy({ web, files: lacking, owner: 'eve' }), /change the variable MODE from/)
+  assert.deepEqual(team.environment, { MODE: 'live', URL: 'db://second@db' })
+})
+
+test('an error about a value does not print a stored one', async () => {
+  const team = new Team()
+  const services = [
+    { ports: ['${V}'] },
+    { ports: ['${V}:80:80'] },
+    { mem_limit: '${V}' },
+    { volumes: ['/data:${V}'] },
+    { volumes: ['${V}:/data'] },
+    { stop_grace_period: '${V}' },
+  ]
+  for (const V of ['Sesame-0pen', 'sesame']) {
+    await team.set({ V })
+    const isHidden = ({ message }: Error) => message.includes('(hidden)') && !/sesame/i.test(message)
+    for (const service of services) {
+      await assert.rejects(team.deploy({ web: { image, ...service } }), isHidden)
+      await assert.rejects(team.send({ image, ...service }), isHidden)
+    }
+  }
+  await team.set({ V: '/data:Sesame-0pen' })
+  await assert.rejects(team.deploy({ web: { image, volumes: ['${V}'] } }), /: \(hidden\) is not/)
 })
