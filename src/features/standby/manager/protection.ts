@@ -53,7 +53,7 @@ export function explainUnprotected(view: View, pair: StandbyPair): string | unde
   }
   if (isPromoting) return `${describe('standby', primarySlot)} is taking over`
   const [primary, standby] = [describe('primary', primarySlot), describe('standby', standbySlot)]
-  if (proof === 'no-commit') return `${primary} has committed no heartbeat: its disk or its server may hang`
+  if (proof === 'no-commit') return `${primary} has committed no heartbeat in the last seconds`
   if (sync !== 'on') return `${standby} is not in sync yet`
   if (proof === 'other-settings') return `${standby} does not have the primary's settings yet`
   if (proof !== 'fresh') return `${standby} has not replayed the last heartbeats`
