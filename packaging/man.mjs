@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
+import { resolveShellFiles, shellLoader } from '../scripts/shell-files.mjs'
 
 /**
  * @typedef {{ term: string, text: string }} Item
@@ -56,6 +57,8 @@ async function importDeclarations() {
       packages: 'external',
       format: 'esm',
       platform: 'node',
+      plugins: [resolveShellFiles],
+      loader: shellLoader,
     })
     return await import(pathToFileURL(outfile).href)
   } finally {
