@@ -33,9 +33,14 @@ describe('a broken primary', { skip: needs('cli', 'engine', 'nftables', 'apt') }
     await eventually('the target', async () => (await db.sql(`select now() > '${target}'`)) === 't')
     const { primary, generation } = await db.untilProtected()
     await db.insertRows(5)
-    await primary.host.docker.ok(`kill ${(await primary.host.containersOf(db.service)).join(' ')}`)
-    await db.untilFailover(generation)
-    await db.assertWritable()
+    primary.host.cut('both')
+    try {
+      await db.untilFailover(generation)
+      await db.assertWritable()
+    } finally {
+      primary.host.heal()
+    }
+    await db.untilProtected(generation)
   })
 
   test('each crash of the postmaster causes a failover', async (t) => {

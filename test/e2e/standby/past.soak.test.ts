@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test, type TestContext } from 'node:test'
 import type { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
+import { importAppImage } from '../../lib/images/app-images.js'
 import { needs } from '../../lib/needs.js'
 import { Database, dataPath, startSwarm, withStandby } from './database.js'
 
@@ -72,9 +73,17 @@ describe('a database with a past', { skip: needs('cli', 'engine', 'nftables', 'a
     assert.doesNotMatch(await db.run('logs', 'db'), /alter role skep/)
   })
 
+  // Only a newer psql refuses a number with the wrong decimal point.
+  test('with a German locale and PostgreSQL 18, it is protected', { skip: needs('conda') }, async (t) => {
+    for (const { socketPath } of cluster.hosts.all) await importAppImage(socketPath, 'postgres:18.6')
+    const keys = { image: 'postgres:18.6', volumes: ['data:/var/lib/postgresql'] }
+    await assertSurvivesCrash(
+      await deploy(t, { ...withStandby, ...keys, environment: { LANG: 'de_DE.utf8' } }),
+    )
+  })
+
   const capabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'SETGID', 'SETUID']
   for (const [name, keys] of Object.entries({
-    'a German locale': { environment: { LANG: 'de_DE.utf8' } },
     'no capabilities, as the user postgres': { cap_drop: ['ALL'], user: 'postgres' },
     "only the entrypoint's capabilities": { cap_drop: ['ALL'], cap_add: capabilities },
   }))
