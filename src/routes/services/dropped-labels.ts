@@ -43,6 +43,7 @@ const losses: ReadonlyMap<string, Loss> = new Map<LabelName, Loss>([
     },
   ],
   ['skep.network-mode', { harm: 'its traffic bypasses the other service' }],
+  ['skep.security-opt', { harm: 'its containers lose those restrictions' }],
   ['skep.image', { isNeeded: (spec, before) => getImage(spec) === getImage(before) }],
 ])
 
@@ -86,7 +87,9 @@ export function checkDroppedLabels(
   const isDeliberate = isStackDeploy(request)
     ? service.compose === undefined
     : isDockerCli(request) || onlyRemoves
-  const lost = dropped.filter((label) => isNeeded(label, spec, service.spec))
+  // A stack that is handed over to Docker's CLI gives up the defaults of `skep deploy`, but none of its protections.
+  const guarded = isStackDeploy(request) ? dropped.filter((label) => losses.get(label)?.harm) : dropped
+  const lost = guarded.filter((label) => isNeeded(label, spec, service.spec))
   const [first] = lost
   if (isDeliberate || first === undefined) return
 
