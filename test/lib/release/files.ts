@@ -73,6 +73,7 @@ export const fixedSeedFiles: readonly string[] = [
   'e2e/network/standalone.soak.test.ts',
   'e2e/orchestrator/problems.soak.test.ts',
   'e2e/standby/broken-primary.soak.test.ts',
+  'e2e/standby/histories.soak.test.ts',
   'e2e/standby/life.soak.test.ts',
   'e2e/standby/old-state.soak.test.ts',
   'e2e/standby/past.soak.test.ts',
