@@ -31,7 +31,10 @@ test('two people take turns on one stack', { skip: needs('cli', 'engine', 'nftab
   const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
   await hosts.startEngines()
   const cluster = await managersOn([hosts.host(1)])
-  t.after(() => cluster.stop().finally(() => hosts.stop()))
+  t.after(async () => {
+    await cluster.stop()
+    await hosts.stop()
+  })
   symlinkSync(hosts.host(2).socketPath, hosts.outside.path('/run/docker.sock'))
   const laptop = new Laptop(hosts.outside)
   const admin = (line: string) => laptop.ok(`exec 2>&1; ${line}`)
