@@ -47,14 +47,14 @@ const requireOutsiders = {
 }
 
 /**
- * Replaces the packages for system calls and CSI plugins with empty modules. `skep sim` imports a worker's code, but
- * simulated nodes call neither.
+ * Replaces the packages for system calls and CSI plugins, and the scripts for containers, with empty modules. `skep sim`
+ * imports a worker's code, but simulated nodes run none of them.
  * @type {import('esbuild').Plugin}
  */
 const omitHostPackages = {
   name: 'omit-host-packages',
   setup(bundler) {
-    const filter = /^(koffi|@grpc\/grpc-js|protobufjs)$/
+    const filter = /^(koffi|@grpc\/grpc-js|protobufjs)$|\.sh\.js$/
     bundler.onResolve({ filter }, ({ path }) => ({ path, namespace: 'omitted' }))
     bundler.onLoad({ filter: /./, namespace: 'omitted' }, () => ({ contents: 'export default {}' }))
   },
