@@ -75,7 +75,7 @@ async function chooseAccess(
   // Without this capability, even root reads only its own files.
   if (!overridesModes(spec.TaskTemplate?.ContainerSpec)) return { UID: '0', GID: '0', Mode: 0o400 }
   // An entrypoint may start as root, and drop to a user that no setting names. As under Compose, the file's owner can
-  // read the secret then. The ID of whoever deploys says nothing about that user, and must not restart the service.
+  // read the secret then. The deploying user's ID says nothing about that user, and must not restart the service.
   if (file.uid === context.files.ownUid && deployed !== undefined && deployed.UID !== '0') return deployed
   const hasGroup = (file.mode & 0o040) !== 0
   return { UID: String(file.uid), GID: hasGroup ? String(file.gid) : '0', Mode: hasGroup ? 0o440 : 0o400 }

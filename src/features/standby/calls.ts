@@ -80,7 +80,7 @@ export const ReportSchema = Type.Object({
   settings: Type.Optional(Checksum),
   /** The order by which these files, or those that they were cloned from, last became the primary's. */
   reign: Type.Optional(Type.Object({ pairedAtMs: WholeNumber, epoch: WholeNumber })),
-  /** What a primary has that its standby does not get. */
+  /** The kinds of data that a primary does not replicate. */
   unreplicated: Type.Optional(Type.Array(Type.Enum(['slots', 'unlogged']), { maxItems: 2 })),
   /** Set if a standby runs with higher limits than its settings, because the primary still has those. */
   hasRaisedLimits: Type.Optional(Type.Literal(true)),

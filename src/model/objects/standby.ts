@@ -12,7 +12,7 @@ export interface StandbyPair extends Meta, PairState {
 }
 
 /**
- * What the heartbeats of the last seconds have shown. Only `fresh` counts as protected.
+ * The result of the recent heartbeats. Only `fresh` counts as protected.
  * - `no-commit`: the primary has committed none.
  * - `no-replay`: no synchronous standby that answers has replayed one.
  * - `no-room`: the standby's disk is full.
@@ -56,6 +56,6 @@ export interface ReplicaNote {
   readonly keptPath?: string
   /** A role or database whose commits do not wait for the standby, such as `role reports`. */
   readonly asyncCommitter?: string
-  /** What this primary has, and a switch would lose: replication slots, or the rows of unlogged tables. */
+  /** A switch would lose these: replication slots, or the rows of unlogged tables. */
   readonly unreplicated?: readonly ('slots' | 'unlogged')[]
 }

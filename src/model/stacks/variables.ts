@@ -30,7 +30,7 @@ export interface UntrackedFiles {
   readonly checkoutIds: readonly string[]
 }
 
-/** What a client says about the variables that it has filled into a stack. */
+/** A client's report of the variables that it has filled into a stack. */
 export interface VariableReport {
   /** False for a model of the API. Its author may have filled in more variables, and read env files. */
   readonly isComplete: boolean

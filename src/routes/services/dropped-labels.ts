@@ -14,7 +14,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { belongsToSkepDeploy, isDockerCli, isStackDeploy, stackDeployRefusal } from '../stack-deploy.js'
 
-/** What is known about the loss of one label. */
+/** Describes the loss of one label. */
 interface Loss {
   /** Completes "so that …". */
   readonly harm?: string

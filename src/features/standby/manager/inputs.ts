@@ -1,10 +1,10 @@
-// What the pure decisions about a pair get to see.
+// The inputs of the pure decisions about a pair.
 import type { PairState, StandbyPair } from '../../../model/objects.js'
 import type { DatabaseReport } from '../calls.js'
 
 export type StoredPair = PairState & Pick<StandbyPair, 'createdAtMs' | 'proof' | 'notes'>
 
-/** What the leader knows about one replica. */
+/** The leader's view of one replica. */
 export interface PairMember {
   /**
    * - `starting`: its task is on its way, and follows no failure.
