@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
+import { SwarmError, wrongState } from '../model/errors.js'
 import { escapedLines } from '../model/text/printable.js'
 import { fitToTerminal, unescaped } from './output.js'
 
@@ -9,7 +10,7 @@ import { fitToTerminal, unescaped } from './output.js'
  * @throws {Error} if there is no terminal, or the user closes the input.
  */
 export async function ask(question: string, alternative: string, { isSecret = false } = {}): Promise<string> {
-  if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: ${alternative}`)
+  if (!process.stdin.isTTY) throw wrongState(`there is no terminal to ask on: ${alternative}`)
   // Bypass the escaping of control characters in this process's output, because `readline` needs them to move the
   // cursor. For a secret, discard the echo.
   const output = isSecret
@@ -24,7 +25,7 @@ export async function ask(question: string, alternative: string, { isSecret = fa
   try {
     return (await lines.question(prompt, { signal: closed.signal })).trim()
   } catch (cause) {
-    throw new Error('cancelled', { cause })
+    throw new SwarmError('Aborted', 'cancelled', { cause })
   } finally {
     lines.close()
     if (isSecret) process.stderr.write('\n')
@@ -38,5 +39,5 @@ export async function agrees(question: string, flag = '--yes'): Promise<boolean>
 
 /** Asks whether to go on. @throws {Error} unless the user agrees. */
 export async function confirm(question: string, flag?: string): Promise<void> {
-  if (!(await agrees(question, flag))) throw new Error('cancelled; nothing has changed')
+  if (!(await agrees(question, flag))) throw new SwarmError('Aborted', 'cancelled; nothing has changed')
 }

@@ -1,6 +1,7 @@
 // Options and value parsers that several `skep` commands share.
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { parseBytes } from '../model/text/units.js'
+import { isOutcomeExpected, setOutcome } from './outcome.js'
 
 /** Creates `--host`, which selects the daemon. */
 export function hostOption() {
@@ -24,9 +25,18 @@ export function formatOption(description: string) {
   return choiceOption('--format <text|json>', description).default('text')
 }
 
-/** Prints a command's result as `--format` asks. Without `text`, it prints only in the JSON format. */
+/** Creates `--format` for a command that changes something. `outcome` says what its JSON describes. */
+export function outcomeOption(outcome: string) {
+  return formatOption(`Text for people, or JSON with ${outcome}`)
+}
+
+/**
+ * Prints a command's result as `--format` asks. Without `text`, it prints only in the JSON format. For a command that
+ * changes something, the JSON waits for the command's end, as with `setOutcome`.
+ */
 export function printAs(format: string, result: unknown, text?: string): void {
-  if (format === 'json') console.log(JSON.stringify(result, undefined, 2))
+  if (isOutcomeExpected()) setOutcome(result)
+  else if (format === 'json') console.log(JSON.stringify(result, undefined, 2))
   else if (text !== undefined) console.log(text)
 }
 

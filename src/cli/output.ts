@@ -80,22 +80,37 @@ export function fitToTerminal(output: Output, text: string): string {
 
 /** Prints a user's text, such as a file or a log, without wrapping or editing it. Like all output, it is escaped. */
 export function printUnwrapped(text: string): void {
+  verbatim(() => process.stdout.write(text))
+}
+
+function verbatim(print: () => void): void {
   isVerbatim = true
   try {
-    process.stdout.write(text)
+    print()
   } finally {
     isVerbatim = false
   }
 }
 
-/** Sends to stderr what `action` prints, for a command whose stdout belongs to a container. */
-export async function withStdoutOnStderr(action: () => Promise<void>): Promise<void> {
+/**
+ * Sends to stderr what this process prints from now on.
+ * @returns a function that prints to the real stdout, as `printUnwrapped` does, and resolves when the text is written.
+ */
+export function moveStdoutToStderr(): (text: string) => Promise<void> {
   const { stdout, stderr } = process
   const write = stdout.write.bind(stdout)
-  const exact = exactWrites.get(stdout)
   if (!stderr.isTTY) usePlainOutput()
   stdout.write = stderr.write.bind(stderr)
   exactWrites.set(stdout, exactWrites.get(stderr))
+  return (text) => new Promise((resolve) => verbatim(() => write(text, () => resolve())))
+}
+
+/** Sends to stderr what `action` prints, for a command whose stdout belongs to a container. */
+export async function withStdoutOnStderr(action: () => Promise<void>): Promise<void> {
+  const { stdout } = process
+  const write = stdout.write.bind(stdout)
+  const exact = exactWrites.get(stdout)
+  moveStdoutToStderr()
   try {
     await action()
   } finally {

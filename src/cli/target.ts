@@ -8,6 +8,7 @@ import { readContextHosts, type ProcessVariables } from '../client/contexts.js'
 import { DaemonClient } from '../client/daemon-client.js'
 import { chooseContext, findEndpoint, hasSkepd, needsFlags } from '../client/endpoint.js'
 import { insertTargetFlags, type TargetFlags } from '../model/problems/aimed-commands.js'
+import { onlyReads } from './changes.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
 import { editOutput } from './output.js'
@@ -81,7 +82,9 @@ export function addTargetChoice(command: CommandUnknownOpts): void {
     if (fullName(running) === 'skep host add') return
     const options: OptionValues & TargetOptions = running.optsWithGlobals()
     const { name } = useTarget(options)
-    if (options['dryRun'] !== true && !onlyReads(running.name(), options, running.args)) printSwarmName(name)
+    // Do not print the swarm's name to a script, which expects only its command's output, as with `docker exec`.
+    const isScript = running.name() === 'exec' && !process.stderr.isTTY
+    if (options['dryRun'] !== true && !onlyReads(running) && !isScript) printSwarmName(name)
   })
 }
 
@@ -125,19 +128,6 @@ export function tryUseTarget(args: readonly string[]): boolean {
 }
 
 export const printSwarmName = (name: string): void => console.error(`Swarm: ${name}`)
-
-/** The read-only commands, by their last word. All other commands print which swarm they act on. */
-const readers =
-  /^(audit|config|crashes|doctor|explain|export|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
-
-function onlyReads(name: string, { acknowledge, rm }: OptionValues, args: readonly string[]): boolean {
-  if (name === 'status') return acknowledge === undefined
-  if (name === 'label') return [rm, args].flat().length === 0
-  if (name === 'grant') return [rm, args.slice(1)].flat().length === 0
-  // Do not print the swarm's name to a script, which expects only its command's output, as with `docker exec`.
-  if (name === 'exec') return !process.stderr.isTTY
-  return readers.test(name)
-}
 
 let currentFlags = (): TargetFlags => ({ docker: [], skep: [] })
 

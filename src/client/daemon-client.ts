@@ -1,4 +1,4 @@
-import { withoutRpcPrefix, editDetails, parseDetails } from '../model/errors.js'
+import { withoutRpcPrefix, editDetails, errorCodes, parseDetails } from '../model/errors.js'
 import { tryParseJson } from '../model/text/json.js'
 import { foreignLineBreak } from '../model/text/printable.js'
 import { DaemonError, DockerClient, toDaemonError, type SendOptions } from './client.js'
@@ -16,7 +16,14 @@ type Method = EngineRequest['method']
 const errorContinuation = '\n  | '
 
 /** The daemon has no route for the request. */
-export class UnknownRouteError extends Error {}
+export class UnknownRouteError extends Error {
+  readonly code = 'Unimplemented'
+}
+
+/** No daemon has responded. It is no `SwarmError`, because callers take those for the daemon's own refusals. */
+class UnreachableError extends Error {
+  readonly code = 'Unavailable'
+}
 
 /** The client of skepd. A command of `skep` gets one from `connect`. */
 export class DaemonClient extends DockerClient {
@@ -32,7 +39,9 @@ export class DaemonClient extends DockerClient {
     const unreachable = (cause: NodeJS.ErrnoException) => {
       const reason = cause.code === 'ECONNRESET' ? 'the connection ended without a response' : cause.message
       const rest = cause.code === 'ENOENT' && advice !== undefined ? `. ${advice}` : ''
-      return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}${rest}`, { cause })
+      return new UnreachableError(`Cannot connect to the daemon at ${endpoint.url}: ${reason}${rest}`, {
+        cause,
+      })
     }
     super(new DaemonConnection(endpoint, unreachable))
     this.#endpoint = endpoint
@@ -63,10 +72,15 @@ export class DaemonClient extends DockerClient {
       return new UnknownRouteError(
         `the daemon at ${this.url} is not skepd, or too old for this command: name yours with --host or DOCKER_HOST, or upgrade it`,
       )
-    const body = (tryParseJson(response.body) ?? {}) as { readonly details?: unknown }
+    const body = (tryParseJson(response.body) ?? {}) as {
+      readonly code?: unknown
+      readonly details?: unknown
+    }
     const details = parseDetails(body.details)
     const shown = (text: string) => withoutRpcPrefix(text).replaceAll('\n', errorContinuation)
-    return new DaemonError(status, shown(inCliWords(message, details.remedies)), editDetails(details, shown))
+    const code = errorCodes.find((known) => known === body.code)
+    const text = shown(inCliWords(message, details.remedies))
+    return new DaemonError(status, text, editDetails(details, shown), code)
   }
 }
 

@@ -77,6 +77,7 @@ export class Positions {
 
 /** A Compose file that cannot be used. The message names the file, the line and the key. */
 export class ComposeError extends Error {
+  readonly code = 'InvalidArgument'
   readonly path: Path
   readonly reason: ErrorReason
 

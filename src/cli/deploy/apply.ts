@@ -8,7 +8,7 @@ import type { Stack } from '../../compose/stack/stack.js'
 import type { Stage } from '../../model/stacks/deployment.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import type { StackCopyTerms } from '../../model/objects.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, notFound } from '../../model/errors.js'
 import { fitsIntoUrl } from '../../model/filters.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { DaemonError, type DaemonClient } from '../../client/daemon-client.js'
@@ -19,12 +19,14 @@ import { env } from '../env.js'
 import type { Output } from '../output.js'
 import { printEnding } from './ending.js'
 import { follow, type FollowTarget, type Result } from './follow.js'
+import { joinProgress, withVerdict } from './outcome.js'
 import { ServiceDisplay } from './progress.js'
 import { type DeployTimeout, isInterruption, startDeadline, OutOfTime } from './timeout.js'
 import { buildRegistryHeaders } from './registry-headers.js'
 import { shortenPlan, hasChanges, planText } from './text.js'
 import { newNotes } from '../../compose/service-note.js'
 import type { Deployments } from './history.js'
+import { setFailure, setOutcome } from '../outcome.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
@@ -143,13 +145,12 @@ export async function applyStack(
     volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
     warnings: [...warnings, ...response.warnings],
   }
-  if (options.dryRun && options.format === 'json') {
-    console.log(JSON.stringify(plan, undefined, 2))
-  } else {
-    const text = planText(options.dryRun ? plan : shortenPlan(plan, calls.services), shipped)
-    if (text !== '') console.log(text)
+  const text = planText(options.dryRun ? plan : shortenPlan(plan, calls.services), shipped)
+  if (text !== '') console.log(text)
+  if (options.dryRun) {
+    setOutcome(plan)
+    return hasChanges(plan) ? exitCodes.changes : 0
   }
-  if (options.dryRun) return hasChanges(plan) ? exitCodes.changes : 0
   if (options.asks && plan.effects.some(({ sharedData }) => sharedData.length > 0))
     await confirm('Scale anyway?')
 
@@ -166,11 +167,14 @@ export async function applyStack(
   let stored: Stored | undefined
   try {
     stored = await commit({ plan: calls.plan, apply }, plan, timeout)
+    setOutcome(stored)
     if (options.detach) return 0
     const { deploymentId } = stored
     const services = calls.services.map(({ Name = '' }) => Name)
     const followed = { name, deploymentId, services, isRollback: calls.isRollback, until: options.until }
     const result = await followUntilInterrupted(api, followed, timeout)
+    if (result.report.status !== undefined) setOutcome(withVerdict(stored, result.report))
+    else if (result.outcome === 'failed') setFailure(notFound('deployment', deploymentId))
 
     const since = (await firstCount)?.until
     const visitors = since === undefined ? undefined : await countVisitors(api, { name, since })
@@ -180,7 +184,9 @@ export async function applyStack(
     // A thrown error means exit code 1, "nothing has changed". So rethrow only if the stack was not stored.
     if (stored === undefined && !(error instanceof OutOfTime)) throw error
     const fate = stored === undefined ? 'may have been stored' : 'was stored'
-    console.error(`stack ${name} ${fate}, but its state is unknown: ${errorText(error)}`)
+    const text = `stack ${name} ${fate}, but its state is unknown: ${errorText(error)}`
+    console.error(text)
+    setFailure(error, text)
     return exitCodes.late
   }
 }
@@ -212,18 +218,18 @@ async function followUntilInterrupted(
  * Waits until a service that has just been changed runs with its new spec.
  * @returns the exit code, as that of `applyStack`.
  */
-export function followService(
+export async function followService(
   api: DaemonClient,
   name: string,
   { timeout, format }: Pick<ApplyOptions, 'timeout' | 'format'>,
 ): Promise<number> {
   const deadline = startDeadline(parseDurationMs(timeout))
   const output = format === 'json' ? process.stderr : process.stdout
-  return followAll(api, [{ name, services: [name] }], deadline, output)
+  return getExitCode(await followAll(api, [{ name, services: [name] }], deadline, output))
 }
 
 /**
- * Waits for stacks and services after a stop, a start, a restart or a scaling.
+ * Waits for stacks and services after a stop, a start, a restart or a scaling. Their progress is the command's outcome.
  * @param changed the stacks and services to wait for. A plain string is the name of a service.
  * @returns the first exit code that is not 0, as those of `applyStack`.
  */
@@ -235,7 +241,9 @@ export async function followReplicas(
   const subjects = changed.map((service): FollowTarget =>
     typeof service === 'string' ? { name: service, services: [service], replicasOf: 'service' } : service,
   )
-  return followAll(api, subjects, deadline, process.stdout)
+  const results = await followAll(api, subjects, deadline, process.stdout)
+  setOutcome(joinProgress(results.map(({ report }) => report)))
+  return getExitCode(results)
 }
 
 async function followAll(
@@ -243,7 +251,7 @@ async function followAll(
   subjects: readonly FollowTarget[],
   deadline: DeployTimeout,
   stdout: Output,
-): Promise<number> {
+): Promise<readonly Result[]> {
   const serviceNames = subjects.flatMap(({ services }) => services)
   const display = new ServiceDisplay(env, stdout, serviceNames)
   const results: Result[] = []
@@ -254,6 +262,10 @@ async function followAll(
   }
   for (const result of results)
     printEnding(result, { elapsedMs: performance.now() }, { stdout, stderr: process.stderr })
+  return results
+}
+
+function getExitCode(results: readonly Result[]): number {
   return results.map(({ outcome }) => exitCodes[outcome]).find((code) => code !== 0) ?? 0
 }
 

@@ -10,9 +10,9 @@ import {
   buildOnOption,
   changeFilesOption,
   changeVariableOption,
-  formatOption,
   hostOption,
   leaveDataOption,
+  outcomeOption,
   collectRepeated,
   parseReplicaCounts,
 } from '../flags.js'
@@ -57,7 +57,7 @@ export function buildDeployCommand(name: string) {
     )
     .option('--dry-run', 'Only show what would change; exit with 10 if anything would', false)
     .addOption(hostOption())
-    .addOption(formatOption('With --dry-run: text for people, or the response of /skep/v1/stacks/STACK/plan'))
+    .addOption(outcomeOption('the deployment, or the plan of --dry-run'))
 }
 
 /** Creates `skep deploy` without its action, so that a feature can add flags. */

@@ -42,6 +42,7 @@ import { findUntracked } from './untracked-files.js'
 import { env } from '../env.js'
 import { getTarget } from '../target.js'
 import { listNamedServices } from '../names/index.js'
+import { setFailure } from '../outcome.js'
 
 /** The flags of `skep deploy` and `skep up`. */
 export interface DeployOptions extends ApplyOptions {
@@ -189,7 +190,9 @@ async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[
     return 0
   } catch (error) {
     // The stack has changed, so the error must not lead to exit code 1.
-    console.error(`! ${errorText(error)}. The swarm has no safe copy of it: fix the cause, and deploy again`)
+    const text = `${errorText(error)}. The swarm has no safe copy of it: fix the cause, and deploy again`
+    console.error(`! ${text}`)
+    setFailure(error, text)
     return exitCodes.troubled
   }
 }

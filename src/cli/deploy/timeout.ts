@@ -7,6 +7,7 @@ import { DaemonError, DaemonClient } from '../../client/daemon-client.js'
 /** The deployment's timeout expired while the swarm was unreachable. */
 export class OutOfTime extends Error {
   override readonly name = 'OutOfTime'
+  readonly code = 'DeadlineExceeded'
 }
 
 export interface Clock {

@@ -1,6 +1,7 @@
 import { isAbsolute } from 'node:path'
 import { Command } from 'commander'
-import { hostOption, nonEmpty, wholeNumber } from '../flags.js'
+import { hostOption, outcomeOption, nonEmpty, wholeNumber } from '../flags.js'
+import { setFailure, setOutcome } from '../outcome.js'
 import { findContainers } from './container.js'
 import { runDocker } from './docker.js'
 import { connect } from '../target.js'
@@ -18,7 +19,10 @@ local path, or - for a tar archive. A stopped service takes files only into its 
   .option('--index <N>', 'The replica to use', wholeNumber(1))
   .option('--node <NODE>', 'Use the replicas on this node', nonEmpty)
   .addOption(hostOption())
-  .action(async (source, target, { archive, followLink, index, node }) => {
+  .addOption(outcomeOption('the names of the containers'))
+  .action(async (source, target, { archive, followLink, index, node, format }) => {
+    if (target === '-' && format === 'json')
+      throw new Error('the archive needs standard output: name a local path, or leave out --format')
     const from = parseServicePath(source)
     const to = parseServicePath(target)
     const remote = from ?? to
@@ -34,11 +38,15 @@ local path, or - for a tar archive. A stopped service takes files only into its 
         `${remote.service} has several replicas, but the input lasts for one: add --index or --node`,
       )
     const flags = [`--archive=${archive}`, `--follow-link=${followLink}`]
+    const done: string[] = []
     for (const container of from ? containers.slice(0, 1) : containers) {
       const path = `${container}:${remote.path}`
       const paths = from ? [path, target] : [source, path]
       process.exitCode = await runDocker(['cp', ...flags, '--', ...paths])
-      if (process.exitCode !== 0) return
+      if (process.exitCode !== 0)
+        return setFailure(new Error(`docker cp has failed for ${container}: see standard error`))
+      done.push(container)
+      setOutcome({ containers: done })
     }
   })
 

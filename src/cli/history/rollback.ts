@@ -8,7 +8,8 @@ import { changeTexts } from '../change-text.js'
 import { applyStack, defaultTimeout, exitCodes, followService, rollbackCalls } from '../deploy/apply.js'
 import { formatEffectLines } from '../deploy/text.js'
 import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
-import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumber } from '../flags.js'
+import { hostOption, leaveDataOption, nonEmpty, outcomeOption, printAs, wholeNumber } from '../flags.js'
+import { setFailure } from '../outcome.js'
 import { mustMeanStack } from '../names/declarations.js'
 import { findService, listServices, getCurrentStack } from '../names/index.js'
 import { expandMount, listNamedObjects } from '../names/resolve.js'
@@ -38,7 +39,7 @@ A single service needs --to. The command waits for the services, and has the exi
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
   .addOption(hostOption())
-  .addOption(formatOption('Text for people, or the plan of --dry-run as the API returns it'))
+  .addOption(outcomeOption('the deployment or revision, or the plan of --dry-run'))
   .action(async (given, options) => {
     const wanted = given ?? getCurrentStack()
     const api = new RetryingClient(getTarget().endpoint)
@@ -83,7 +84,7 @@ async function rollBackStack(
   const to = findDeployment(history, number)
   if (to.current) {
     console.error(`${stack} is at deployment ${number} already. To go further back, ${suggestHistory(stack)}`)
-  } else if (options.format === 'text') {
+  } else {
     console.log(`${stack} goes back to deployment ${number}`)
   }
 
@@ -109,7 +110,10 @@ async function rollBackService(api: RetryingClient, wanted: string, options: Rol
 
   const response = await call(api, 'POST /skep/v1/services/{id}/rollback', { id: name, query })
   printAs(format, response, `service ${name} goes back to revision ${to}`)
-  if (!options.detach) process.exitCode = await followService(api, name, options)
+  if (options.detach) return
+  process.exitCode = await followService(api, name, options)
+  if (process.exitCode !== 0)
+    setFailure(new Error(`${name} does not run as it should: see ${quoteCommand(argv('skep status', name))}`))
 }
 
 function suggestHistory(name: string): string {

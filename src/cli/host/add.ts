@@ -79,7 +79,9 @@ export class HostAdder {
   async run(destinations: readonly string[], contextName: string | undefined): Promise<number> {
     const input = await this.#addRebuild(await this.#examine(destinations))
     const plan = planAdd(input)
-    if (!(await approve(plan, this.#options))) return 0
+    // The source of a restore has the key and the credentials of the backups, which the JSON must not show.
+    const steps = plan.steps.map((step) => (step.kind === 'restore' ? { ...step, source: undefined } : step))
+    if (!(await approve({ ...plan, steps }, this.#options))) return 0
 
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
     const later = plan.steps.filter((step) => !installs.includes(step))

@@ -10,6 +10,7 @@ import { formatIp, parseIp } from '../../model/networks/ip.js'
 import { isDestination } from '../../model/nodes/ssh-destination.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { formatOption, hostOption, collectRepeated } from '../flags.js'
+import { setFailure, setOutcome } from '../outcome.js'
 import { readKeyFile } from '../key-file.js'
 import {
   connect,
@@ -106,6 +107,8 @@ Ends with 'skep doctor --all', and exits with 1 if a check fails.`,
         restore,
       })
       process.exitCode = await adder.run(destinations, awaited ?? target?.context)
+      if (process.exitCode !== 0)
+        setFailure(new Error('the hosts are added, but a check has failed: see standard error'))
       if (newContext !== undefined && hasContext(newContext, process.env))
         console.error(
           `To reach this swarm, run 'skep --context ${newContext} status' or 'docker --context ${newContext} node ls'.`,
@@ -168,6 +171,7 @@ A second run continues. Even a dry run updates apt's lists. Exits with 1 if some
         moveData: moveData === true,
         timeoutMs: parseDurationMs(timeout),
       })
+      if (finish) setOutcome({ steps: [], notes: [], obstacles: [] })
       await (finish ? patcher.finish() : patcher.run())
     })
 
@@ -193,7 +197,7 @@ If some data cannot move, the node stays. The command deletes no volume. A secon
 
 /** Reads the files of `--restore`, before any host changes. @throws {Error} if a flag or a file is invalid. */
 function readRestoreFiles(
-  flags: TargetOptions & Partial<Record<'restore' | 'keyFile' | 'credentials' | 'format', string>>,
+  flags: TargetOptions & Partial<Record<'restore' | 'keyFile' | 'credentials', string>>,
 ): { readonly source: TargetAccess; readonly context: string } | undefined {
   const { restore: url, keyFile } = flags
   if (url === undefined) {
@@ -203,8 +207,6 @@ function readRestoreFiles(
   }
   if (keyFile === undefined) throw new Error('--restore needs --key-file')
   if (flags.host !== undefined) throw new Error('--restore joins no running swarm: leave out --host')
-  // The JSON of the plan would contain the backup key.
-  if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readTextFile(flags.credentials)
   // Called only to validate the URL and the credentials.
   toEnvironment({ url, credentials })

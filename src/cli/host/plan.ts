@@ -1,6 +1,7 @@
 // Each `skep host` command first computes a plan, shows it, and asks for confirmation. This file has the types of a
 // plan, and that shared dialog.
 import { confirm } from '../ask.js'
+import { printAs } from '../flags.js'
 import { formatTable } from '../table.js'
 
 export interface SshStep {
@@ -34,7 +35,7 @@ export const getPrinter = ({ format }: PlanOptions) => (format === 'json' ? cons
  */
 export async function approve(plan: HostPlan, options: PlanOptions): Promise<boolean> {
   const { steps, notes, obstacles } = plan
-  if (options.format === 'json') console.log(JSON.stringify(plan, undefined, 2))
+  printAs(options.format, plan)
   if (obstacles.length > 0) throw new Error(['nothing has changed, because:', ...obstacles].join('\n  '))
   const print = getPrinter(options)
   const rows = formatTable([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])

@@ -4,7 +4,7 @@ import { labelDefinitions, readLabel } from '../../model/labels/index.js'
 import { tunnelPortLabel } from '../../model/networks/tunnel-port.js'
 import { call, type Api } from '../../routes/call.js'
 import { env, pause } from '../env.js'
-import { formatOption, hostOption, collectRepeated } from '../flags.js'
+import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
 import { connect } from '../target.js'
 import { printUnwrapped } from '../output.js'
 
@@ -45,7 +45,7 @@ ${labelLines.join('\n')}`,
       ...(isChanged(witnessLabel) ? await awaitBucketVote(api) : []),
     ]
     for (const warning of warnings) console.error(`WARNING: ${warning}`)
-    if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
+    if (format === 'json') printAs(format, labels)
     else for (const [key, value] of Object.entries(labels)) printUnwrapped(`${key}=${value}\n`)
   })
 

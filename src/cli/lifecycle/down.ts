@@ -17,7 +17,8 @@ import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
 import type { Outline } from '../compose/outline.js'
-import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
+import { choiceOption, hostOption, outcomeOption, stopTimeoutOption } from '../flags.js'
+import { setOutcome } from '../outcome.js'
 import {
   asService,
   findSubject,
@@ -73,6 +74,7 @@ terminal, only a full name needs --yes.`,
   .option('--dry-run', 'Only list what would be removed', false)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
+  .addOption(outcomeOption('what was removed, or would be'))
   .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes }) => {
     const api = connect()
     let loading: Promise<Project | undefined> | undefined
@@ -107,6 +109,7 @@ export const rmCommand = new Command('rm')
   .option('-v, --volumes', 'Also delete their anonymous volumes', false)
   .option('--dry-run', 'Only list what would be removed', false)
   .addOption(hostOption())
+  .addOption(outcomeOption('what was removed, or would be'))
   .action(async (names, { force, stop, volumes, dryRun }) => {
     const api = connect()
     const services = await expandToServices(api, await select(api, names))
@@ -135,18 +138,30 @@ async function remove(
   api: DaemonClient,
   subjects: readonly StackOrService[],
   { volumes = false, copies: chosen, planned, timeout, dryRun, consent }: RemovalOptions,
+  done: Removal[] = [],
 ): Promise<void> {
   const copies = chosen ?? []
+  const listed: Removal[] = []
+  const list = (removal: Removal) => {
+    listed.push(removal)
+    console.log(removalText(removal))
+  }
+  const record = (removal: Removal) => {
+    done.push(removal)
+    setOutcome(joinRemovals(done))
+  }
   const toRemove: (StackOrService & { readonly removal: Removal })[] = []
   for (const subject of subjects) {
     const isPlanned = subject.kind === 'stack' && subject.name === planned?.name
     const removal = isPlanned ? planned.plan : await preview(api, subject, volumes)
-    if (removal !== undefined) console.log(removalText(chosen ? omitCopies(removal, chosen) : removal))
+    if (removal !== undefined) list(chosen ? omitCopies(removal, chosen) : removal)
     if (removal !== undefined && removesAnything(removal)) toRemove.push({ ...subject, removal })
     else if (copies.length === 0) console.log(`Stack ${subject.name} has nothing to remove.`)
   }
-  if (copies.length > 0) console.log(removalText({ changes: [], volumes: [...copies], warnings: [] }))
-  if (dryRun || toRemove.length + copies.length === 0) return
+  if (copies.length > 0) list({ changes: [], volumes: [...copies], warnings: [] })
+  if (dryRun)
+    return setOutcome({ ...joinRemovals(listed), effects: listed.flatMap(({ effects = [] }) => effects) })
+  if (toRemove.length + copies.length === 0) return record(joinRemovals(listed))
 
   const deletesVolumes = volumes || copies.length > 0
   await consent(
@@ -165,19 +180,31 @@ async function remove(
       )
     try {
       if (kind === 'service') await call(api, 'DELETE /services/{id}', { id })
-      else await removeStack(api, id, volumes, removal)
+      const result = kind === 'service' ? removal : await removeStack(api, id, volumes, removal)
+      record(chosen ? omitCopies(result, chosen) : result)
     } catch (error) {
       if (!hasReason(error, 'outdated')) throw error
       console.error(`! ${id} has changed since it was listed. It is stopped, and now has:`)
-      await remove(api, [{ kind, name: id }], { volumes, timeout, dryRun, consent })
+      await remove(api, [{ kind, name: id }], { volumes, timeout, dryRun, consent }, done)
       continue
     }
     await awaitCleanup(api, { kind, name: id })
     console.log(`Removed ${kind} ${id}.`)
   }
-  for (const { name, nodeId, hostname } of copies) {
+  for (const copy of copies) {
+    const { name, nodeId, hostname } = copy
     await call(api, 'DELETE /skep/v1/volumes/{id}', { id: name, query: { node: nodeId } })
+    record({ changes: [], volumes: [copy], warnings: [] })
     console.log(`Deleted ${name} on ${hostname}.`)
+  }
+}
+
+/** Returns the API's result of a stack's removal, for any number of stacks, services and volumes. */
+function joinRemovals(removals: readonly Removal[]): Removal {
+  return {
+    changes: removals.flatMap(({ changes }) => changes),
+    volumes: removals.flatMap(({ volumes }) => volumes),
+    warnings: removals.flatMap(({ warnings }) => warnings),
   }
 }
 
@@ -252,7 +279,7 @@ function findOwner(volume: string, services: readonly string[]): string {
   return longest
 }
 
-async function removeStack(api: Api, id: string, volumes: boolean, listed: Removal): Promise<void> {
+async function removeStack(api: Api, id: string, volumes: boolean, listed: Removal): Promise<Removal> {
   // Keep the volumes that the user was told would stay. Removing another stack in this command may have made them
   // unused, and so deletable, since the list was printed.
   const staying = volumes ? listed.volumes.filter(({ action }) => action === 'leave') : []
@@ -274,6 +301,7 @@ async function removeStack(api: Api, id: string, volumes: boolean, listed: Remov
     )
     if (!wasAnnounced) console.error(`! ${name} on ${hostname} stays: ${note}`)
   }
+  return result
 }
 
 /**

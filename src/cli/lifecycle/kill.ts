@@ -5,7 +5,8 @@ import { mapLimit } from '../../env/map-limit.js'
 import { call } from '../../routes/call.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { followReplicas } from '../deploy/apply.js'
-import { hostOption, nonEmpty } from '../flags.js'
+import { readProgress } from '../deploy/outcome.js'
+import { hostOption, outcomeOption, nonEmpty } from '../flags.js'
 import { expandToServices } from '../names/index.js'
 import { orphansOption, select } from './select.js'
 import { connect } from '../target.js'
@@ -23,6 +24,7 @@ container, its restart policy applies. Without a name, takes this directory's Co
   .option('-s, --signal <SIGNAL>', 'The signal', nonEmpty, 'SIGKILL')
   .addOption(orphansOption())
   .addOption(hostOption())
+  .addOption(outcomeOption('the state of the services'))
   .action(async (names, { signal, removeOrphans }) => {
     const api = connect()
     const subjects = await select(api, names, { removeOrphans })
@@ -40,7 +42,7 @@ container, its restart policy applies. Without a name, takes this directory's Co
       await Promise.all(mapLimit(tasks.filter(hasProcess), atOnce, signalTask))
     }
     await Promise.all(mapLimit(services, atOnce, kill))
-    if (!stops) return
+    if (!stops) return readProgress(api, services)
     const stack = subjects.length === 1 && subjects[0]?.kind === 'stack' ? subjects[0].name : undefined
     process.exitCode = await followReplicas(
       api,

@@ -5,14 +5,16 @@ import type { ServiceAction } from '../../manager/control/interface.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { exitCodes, followReplicas } from '../deploy/apply.js'
-import { hostOption, stopTimeoutOption } from '../flags.js'
+import { readProgress } from '../deploy/outcome.js'
+import { hostOption, outcomeOption, stopTimeoutOption } from '../flags.js'
+import { setFailure } from '../outcome.js'
 import { expandToServices, type StackOrService } from '../names/index.js'
 import { readStates } from '../status/states.js'
 import { sortDependentsFirst } from './order.js'
 import { select } from './select.js'
 import { watchStopHooks } from './stop-hooks.js'
 import { connect } from '../target.js'
-import { hasReason } from '../../model/errors.js'
+import { hasReason, wrongState } from '../../model/errors.js'
 
 function newCommand(action: ServiceAction, description: string) {
   return new Command(action)
@@ -23,6 +25,7 @@ Without a name, takes this directory's Compose project. Waits for the services, 
     .argument('[SERVICE|STACK...]')
     .option('-d, --detach', 'Do not wait for the services', false)
     .addOption(hostOption())
+    .addOption(outcomeOption('the state of the services'))
     .action(async (names, { detach, ...more }) => {
       const api = connect()
       const chosen = await select(api, names)
@@ -48,15 +51,21 @@ Without a name, takes this directory's Compose project. Waits for the services, 
       })
       isApplied ??= await applyFiles()
 
-      if (!detach) process.exitCode = await followReplicas(api, changed)
+      if (detach) await readProgress(api, changed)
+      else process.exitCode = await followReplicas(api, changed)
       // If the replicas do not run either, their report has named the cause.
       const unreported = !detach && process.exitCode === 0 ? failures : []
-      for (const failure of [...unreported, ...((await listHookFailures?.()) ?? [])]) {
+      const errors = [...unreported, ...((await listHookFailures?.()) ?? [])]
+      for (const failure of errors) {
         console.error(`! ${failure}`)
         process.exitCode ||= exitCodes.failed
       }
       // People often restart in order to apply a file, so an unapplied one is a failure. For a start, it is not.
-      if (!isApplied && action === 'restart') process.exitCode ||= exitCodes.troubled
+      if (!isApplied && action === 'restart') {
+        errors.push("some edited files are not applied: to deploy this checkout, run 'skep deploy'")
+        process.exitCode ||= exitCodes.troubled
+      }
+      if (errors.length > 0) setFailure(wrongState(errors.join('\n')))
     })
 }
 

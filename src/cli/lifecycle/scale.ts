@@ -3,8 +3,9 @@ import { getServiceMode } from '../../model/services/service-mode.js'
 import { call, type Api } from '../../routes/call.js'
 import { confirm } from '../ask.js'
 import { followReplicas } from '../deploy/apply.js'
+import { readProgress } from '../deploy/outcome.js'
 import { formatEffectLines } from '../deploy/text.js'
-import { hostOption, parseReplicaCounts } from '../flags.js'
+import { hostOption, outcomeOption, parseReplicaCounts } from '../flags.js'
 import { findSubject } from '../names/index.js'
 import { connect } from '../target.js'
 
@@ -18,6 +19,7 @@ and has the exit codes of 'skep deploy'.`,
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
+  .addOption(outcomeOption('the state of the services'))
   .action(async (counts, { detach, yes }) => {
     const api = connect()
     const planned = await Promise.all([...counts].map(([name, count]) => planUpdate(api, name, count)))
@@ -33,7 +35,8 @@ and has the exit codes of 'skep deploy'.`,
       for (const text of Warnings ?? []) console.error(`! ${text}`)
     }
     const changed = updates.map(({ id }) => id)
-    if (!detach) process.exitCode = await followReplicas(api, changed)
+    if (detach) await readProgress(api, changed)
+    else process.exitCode = await followReplicas(api, changed)
   })
 
 async function planUpdate(api: Api, wanted: string, count: number) {

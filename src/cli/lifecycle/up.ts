@@ -6,13 +6,16 @@ import { call } from '../../routes/call.js'
 import { readProject, removesOrphans } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
 import { wholeNumber } from '../flags.js'
+import { setFailure } from '../outcome.js'
 import { asService } from '../names/index.js'
 import { operate } from './operate.js'
 import { printLogs } from '../logs/command.js'
 import { defaultTimeout, exitCodes, followReplicas } from '../deploy/apply.js'
 import { buildDeployCommand } from '../deploy/command.js'
 import { deploy, deployMissing } from '../deploy/deploy.js'
+import { readProgress } from '../deploy/outcome.js'
 import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
+import { SwarmError } from '../../model/errors.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { env, pause } from '../env.js'
 import { getTarget } from '../target.js'
@@ -58,6 +61,7 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
       until: waits ? 'serving' : 'started',
       timeout,
     })
+    if (!recreate && process.exitCode === 0) await readProgress(api, selectNames(true))
     if (!isAttached || process.exitCode !== 0) return
 
     console.error(
@@ -73,7 +77,8 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
       if (interrupted.signal.aborted) {
         const { changed: stopped } = await operate(api, 'stop', selectNames(values.deps).map(asService))
         await followReplicas(api, stopped)
-      }
+        setFailure(new SwarmError('Aborted', 'interrupted by a signal, which stops the services'))
+      } else if (process.exitCode !== 0) setFailure(new Error('the last container to end has failed'))
     } finally {
       ended.abort()
       await logs

@@ -49,9 +49,6 @@ see its progress again, run the same command.`,
     if (undo) goal = 'undo'
     else if (finish) goal = 'finish'
     const request = { goal, skip }
-    const print = (text: string) => {
-      if (format === 'text') console.log(text)
-    }
 
     const { progress } = await readStatusAndUnlock(keyFile)
     // If the requested operation is already running, follow its progress instead of starting over. If the user asks for
@@ -63,16 +60,16 @@ see its progress again, run the same command.`,
     let report: MigrationReport | undefined
     if (!isResuming || dryRun) {
       report = (await call('/check', request)) as MigrationReport
-      print(formatReport(report))
+      console.log(formatReport(report))
       if (dryRun || report.obstacles.length > 0) return printCheckResult(report, format)
       if (!yes) await confirm(goalTexts[goal].question)
-      print('')
+      console.log('')
     }
     if (!isResuming || !progress.isDone) {
       // `/start` repeats the checks, because an obstacle may have appeared in the meantime.
       const recheck = (await call('/start', request)) as MigrationReport | null
       if (recheck !== null && recheck.obstacles.length > 0) {
-        print(formatReport(recheck))
+        console.log(formatReport(recheck))
         return printCheckResult(recheck, format)
       }
     }
@@ -80,14 +77,14 @@ see its progress again, run the same command.`,
       console.error('\nskep migrate: the hosts continue. Run the same command to see their progress')
       process.kill(process.pid, 'SIGINT')
     })
-    const view = format === 'text' ? new ProgressView(process.stdout) : undefined
-    const outcome = await watch((lines) => view?.show(lines.map((text) => ({ text })))).finally(() =>
-      view?.keep(),
+    const view = new ProgressView(process.stdout)
+    const outcome = await watch((lines) => view.show(lines.map((text) => ({ text })))).finally(() =>
+      view.keep(),
     )
     printAs(format, { ...report, ...outcome })
     if (outcome.goal !== goal)
       throw new Error(outcome.failure ?? `another command has begun an ${outcome.goal}`)
-    print(['', goalTexts[goal].done, ...outcome.warnings.map((text) => `  - ${text}`)].join('\n'))
+    console.log(['', goalTexts[goal].done, ...outcome.warnings.map((text) => `  - ${text}`)].join('\n'))
     if (outcome.warnings.length > 0) process.exitCode = 2
   })
 

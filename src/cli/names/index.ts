@@ -30,7 +30,9 @@ export { findCurrentProject, getCurrentStack }
 const leastIdLength = 6
 
 /** Thrown for a service that this directory's project declares, but that is not deployed. */
-export class NotDeployed extends Error {}
+export class NotDeployed extends Error {
+  readonly code = 'NotFound'
+}
 
 /** Lists services. @param filters the `filters` of `GET /services`. Without them, the response may be very large. */
 export async function listServices(api: Api, filters?: ListFilters) {

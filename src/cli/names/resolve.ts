@@ -45,6 +45,7 @@ export interface NamedObject {
 
 export class UnknownName extends Error {
   override readonly name = 'UnknownName'
+  readonly code = 'NotFound'
 }
 
 const maxSuggestions = 5

@@ -11,7 +11,8 @@ import { selectServices } from '../compose/select.js'
 import { Builder } from '../deploy/builder.js'
 import { getBuildEngine } from '../deploy/deploy.js'
 import { withNodePlatform } from '../deploy/node-platform.js'
-import { buildOnOption, choiceOption, hostOption, collectRepeated } from '../flags.js'
+import { buildOnOption, choiceOption, hostOption, outcomeOption, collectRepeated } from '../flags.js'
+import { setFailure, setOutcome } from '../outcome.js'
 import { connect } from '../target.js'
 
 export const pullCommand = new Command('pull')
@@ -26,6 +27,7 @@ services, even to those with data.`,
   .option('--ignore-pull-failures', 'Exit with 0 even if a pull fails', false)
   .addOption(choiceOption('--policy <always|missing>', 'With missing, skip the images that the manager has'))
   .addOption(hostOption())
+  .addOption(outcomeOption('the image of each service'))
   .action(async (named, { includeDeps, ignoreBuildable, ignorePullFailures, policy }) => {
     const { model } = await readProject(connect(), named)
     const keys = selectServices(model, named, includeDeps)
@@ -33,18 +35,23 @@ services, even to those with data.`,
     if (isDeployer)
       throw new Error("only an administrator can pull on the manager: run 'skep up --pull always'")
     const failures = new Map<string, string | undefined>()
+    const pulled: { serviceName: string; image: string; error: string | undefined }[] = []
     for (const key of keys) {
       const { image, build, pull_policy: own = '' } = model.services[key] ?? {}
       if (!image || ['never', 'build'].includes(own) || (build !== undefined && ignoreBuildable)) continue
       if (policy === 'missing' && (await images.find(image)) !== undefined) continue
       if (!failures.has(image)) failures.set(image, await images.pull(image))
       const failure = failures.get(image)
-      if (failure === undefined) await images.setTag(pulledTag(toServiceName(model.name, key)), image)
+      const serviceName = toServiceName(model.name, key)
+      pulled.push({ serviceName, image, error: failure })
+      if (failure === undefined) await images.setTag(pulledTag(serviceName), image)
       else if (build === undefined && !ignorePullFailures) process.exitCode = 1
       console.error(
         failure === undefined ? `${key}: pulled ${image}` : `! ${key}: cannot pull ${image}: ${failure}`,
       )
     }
+    setOutcome({ images: pulled })
+    if (process.exitCode === 1) setFailure(new Error('some images cannot be pulled'))
   })
 
 export const buildCommand = new Command('build')
@@ -59,6 +66,7 @@ export const buildCommand = new Command('build')
   .option('-q, --quiet', 'Print no progress', false)
   .addOption(buildOnOption())
   .addOption(hostOption())
+  .addOption(outcomeOption('the image of each service'))
   .action(async (named, { withDependencies, buildArg = [], cache, pull, ssh = [], quiet, ...target }) => {
     const { builds, project } = splitBuilds(await readProject(connect(), named), existsSync)
     const flags = [
@@ -75,11 +83,16 @@ export const buildCommand = new Command('build')
       ...build,
       call: { ...call, args: call.args.toSpliced(-1, 0, ...flags) },
     }))
-    if (wanted.length === 0) return console.error('! no service has a build')
+    if (wanted.length === 0) {
+      setOutcome({ images: [] })
+      return console.error('! no service has a build')
+    }
     const api = connect()
     const { images, environment, isDeployer } = await getBuildEngine(api, target.buildOn)
     const aimed = isDeployer ? await withNodePlatform(api, wanted) : wanted
     await new Builder(aimed, images, project.positions, environment).build()
+    const toName = (key: string) => toServiceName(project.model.name, key)
+    setOutcome({ images: wanted.map(({ service, image }) => ({ serviceName: toName(service), image })) })
   })
 
 /**

@@ -34,7 +34,7 @@ export async function runCronJob(
   await Promise.all([...logs.values()].map((log) => log.finish()))
   const { ended, problems } = await watching
 
-  if (format === 'json') console.log(JSON.stringify(ended, undefined, 2))
+  if (format === 'json') printAs(format, ended)
   else if (ended.error !== undefined) console.error(`${title} did not succeed: ${ended.error}`)
   process.exitCode = ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
   // A run can succeed and still leave a problem. For example, a backup on a node without the data saves nothing.

@@ -18,6 +18,7 @@ import { LogPrinter } from './log-printer.js'
 import { watchChanges, exitCodes } from './waiting.js'
 import { startDeadline } from '../deploy/timeout.js'
 import { env } from '../env.js'
+import { setOutcome } from '../outcome.js'
 
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -67,6 +68,7 @@ async function runJob(...[api, service, changes, options]: Parameters<typeof run
     })
   const { ID: id } = await call(api, 'POST /services/create', { json, headers })
   if (detach) {
+    setOutcome({ serviceId: id, serviceName: json.Name })
     console.log(json.Name)
     return 0
   }
@@ -84,7 +86,7 @@ async function runJob(...[api, service, changes, options]: Parameters<typeof run
     const ownCode = State === 'complete' ? 0 : (State === 'failed' && ContainerStatus?.ExitCode) || undefined
     const exitCode = ownCode ?? signalCode ?? exitCodes.failed
     const error = ownCode === undefined ? Err || 'it was stopped, or its node was lost' : Err
-    if (format === 'json') console.log(JSON.stringify({ exitCode, error }, undefined, 2))
+    if (format === 'json') setOutcome({ exitCode, error })
     else if (error) console.error(`the command did not succeed: ${error}`)
     return exitCode
   } finally {

@@ -1,6 +1,6 @@
 import { Argument, Command } from 'commander'
 import { dockerSocket, movedDockerSocket } from '../../model/services/docker-socket.js'
-import { formatOption } from '../flags.js'
+import { formatOption, printAs } from '../flags.js'
 import { isSocketOn } from '../../systemd/daemons.js'
 import { switchOff, switchOn } from './switch.js'
 
@@ -24,7 +24,7 @@ A switch restarts dockerd, and with it all containers of this host. It needs roo
     const changed = setting !== currentState()
     const warnings = changed ? await switchTo(setting) : []
     const state = currentState()
-    if (format === 'json') console.log(JSON.stringify({ state, changed, warnings }, undefined, 2))
+    if (format === 'json') printAs(format, { state, changed, warnings })
     else {
       for (const warning of warnings) console.error(`WARNING: ${warning}`)
       console.log(stateTexts[state])

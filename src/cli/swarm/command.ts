@@ -4,6 +4,7 @@ import { withoutFailover } from '../../client/endpoint.js'
 import type { Recovered } from '../../node/setup/recovery.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
+import { setOutcome } from '../outcome.js'
 import { getTarget } from '../target.js'
 
 const recoverCommand = new Command('recover')
@@ -19,12 +20,13 @@ Workers reconnect by themselves. Former managers that come back later join again
   .option('--force', 'Continue even if the swarm has a leader', false)
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async ({ advertiseAddr, listenAddr, force, format }) => {
+  .action(async ({ advertiseAddr, listenAddr, force }) => {
     const daemon = new DaemonClient(withoutFailover(getTarget().endpoint))
     const recovered = await call(daemon, 'POST /skep/v1/swarm/recover', {
       json: { advertiseAddr, listenAddr, force },
     })
-    console.log(format === 'json' ? JSON.stringify(recovered) : describe(recovered))
+    setOutcome(recovered, { isOneLine: true })
+    console.log(describe(recovered))
   })
 
 function describe(recovered: Recovered): string {

@@ -6,6 +6,7 @@ import { argv, commandLine } from '../../model/text/shell.js'
 import type { Handover, UserResponse } from '../../routes/schema/access.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
+import { setOutcome } from '../outcome.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, listNamedObjects } from '../names/resolve.js'
 import { printUnwrapped } from '../output.js'
@@ -68,10 +69,10 @@ admin may do everything. If a deployer's stack already runs, the command offers 
           'DOCKER_TLS_VERIFY=1',
           `DOCKER_CERT_PATH=${output}`,
         ])
+    const { user, host, existing, needs } = added
+    setOutcome({ ...user, host, existing, needs }, { isOneLine: true })
     console.log(
-      format === 'json'
-        ? JSON.stringify({ ...added.user, host: added.host, existing: added.existing, needs: added.needs })
-        : `User ${name} may connect to ${added.host} until ${timeText(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n${commandIndent}${usage}`,
+      `User ${name} may connect to ${added.host} until ${timeText(added.user.expiresAt)}. Keep ${output} secret. To use it, run:\n${commandIndent}${usage}`,
     )
   })
 
@@ -86,6 +87,8 @@ async function inviteUser(json: UserRequest, yes: boolean, format: string): Prom
       `! Stack ${stack} has no service yet. ${didYouMean(findSimilarNames(stack, used)) ?? ''}`.trim(),
     )
   // The link cannot be shown again, so print it before the questions about grants.
+  const outcome = { ...user, link, linkExpiresAt, existing }
+  setOutcome(outcome, { isOneLine: true })
   if (format !== 'json') {
     console.log(`Send this link only to ${user.name}. It works once, until ${timeText(linkExpiresAt)}:`)
     printUnwrapped(`${commandIndent}${link}\n`)
@@ -95,7 +98,7 @@ async function inviteUser(json: UserRequest, yes: boolean, format: string): Prom
     )
   }
   const needs = await offerAllGrants(client, invited, yes)
-  if (format === 'json') console.log(JSON.stringify({ ...user, link, linkExpiresAt, existing, needs }))
+  setOutcome({ ...outcome, needs }, { isOneLine: true })
 }
 
 const listCommand = new Command('ls')
@@ -124,9 +127,10 @@ const removeCommand = new Command('rm')
   .argument('<USER>')
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (name, { format }) => {
+  .action(async (name) => {
     await call(connect(), 'DELETE /skep/v1/users/{id}', { id: name })
-    console.log(format === 'json' ? JSON.stringify({ name }) : name)
+    setOutcome({ name }, { isOneLine: true })
+    console.log(name)
   })
 
 export const userCommand = new Command('user')

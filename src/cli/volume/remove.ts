@@ -7,21 +7,17 @@ import { findLocalDeclaration } from '../names/declarations.js'
 import { findCurrentProject, getCurrentStack } from '../names/index.js'
 import { didYouMean, UnknownName } from '../names/resolve.js'
 import { formatDeletion } from './text.js'
-import { printAs } from '../flags.js'
+import { setOutcome } from '../outcome.js'
 import { connect } from '../target.js'
 
 interface RemoveOptions {
   readonly node?: string
-  readonly format: 'text' | 'json'
   readonly dryRun: boolean
   readonly yes: boolean
 }
 
 /** Implements `skep volume rm`: lists the volumes' copies on all nodes, asks, and deletes exactly those. */
-export async function remove(
-  wanted: readonly string[],
-  { node, format, dryRun, yes }: RemoveOptions,
-): Promise<void> {
+export async function remove(wanted: readonly string[], { node, dryRun, yes }: RemoveOptions): Promise<void> {
   const api = connect()
   const list = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true } })
   for (const warning of list.warnings) console.error(`! the list may be incomplete: ${warning}`)
@@ -31,12 +27,13 @@ export async function remove(
     volumes.push(...plan.volumes)
   }
   const toRemove = { ...list, volumes }
-  printAs(format, toRemove, formatDeletion(toRemove))
+  setOutcome(toRemove)
+  console.log(formatDeletion(toRemove))
   if (dryRun) return
   if (!yes) await confirm('Delete these volumes forever?')
   for (const { name, nodeId, hostname } of volumes) {
     await call(api, 'DELETE /skep/v1/volumes/{id}', { id: name, query: { node: nodeId } })
-    if (format === 'text') console.log(`Deleted ${name} on ${hostname}.`)
+    console.log(`Deleted ${name} on ${hostname}.`)
   }
 }
 

@@ -6,6 +6,7 @@ import { parseKeyFile, parseUnlockKey } from '../../../ca/index.js'
 import { readAll } from '../../../client/connection.js'
 import { call } from '../../../routes/call.js'
 import { formatOption, hostOption } from '../../../cli/flags.js'
+import { setOutcome } from '../../../cli/outcome.js'
 import { warnOfRevivedUsers } from '../../../cli/host/rebuild.js'
 import { readKeyFile } from '../../../cli/key-file.js'
 import { timeOrDay } from '../../../cli/times.js'
@@ -40,7 +41,7 @@ of the old swarm first, because workers could follow either.`,
   )
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (file, { from, at, keyFile, advertiseAddr, listenAddr, format, ...flags }, command) => {
+  .action(async (file, { from, at, keyFile, advertiseAddr, listenAddr, ...flags }, command) => {
     if ((file === undefined) === (from === undefined))
       command.error('error: name either a FILE or --from URL')
     if (from !== undefined && keyFile === undefined) command.error('error: --from needs --key-file')
@@ -55,14 +56,13 @@ of the old swarm first, because workers could follow either.`,
       ? await call(daemon, 'POST /skep/v1/backups/restore-swarm', { json })
       : await restoreFile(daemon, file ?? '', key, addresses)
     const isLocked = key === undefined
+    setOutcome({ ...manifest, locked: isLocked }, { isOneLine: true })
     if (!isLocked) await warnOfRevivedUsers(daemon)
     if (!isLocked && (await call(daemon, 'GET /skep/v1/backups')).isReadOnly)
       console.error(
         "! This swarm makes no backups yet. Unless this is a drill, run 'skep backup take-over' when it has its data",
       )
-    console.log(
-      format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),
-    )
+    console.log(describe(manifest, isLocked))
   })
 
 async function restoreFile(

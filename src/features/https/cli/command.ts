@@ -15,7 +15,9 @@ import {
   printAs,
   wholeNumber,
 } from '../../../cli/flags.js'
+import { setOutcome } from '../../../cli/outcome.js'
 import { relabelSwarm } from '../../../cli/label/command.js'
+import { readProgress } from '../../../cli/deploy/outcome.js'
 import { pinImage } from '../../../cli/deploy/pin-image.js'
 import { deployProxy, isOwnProxy } from './own-proxy.js'
 import { proxyPorts, proxySpec } from './proxy-service.js'
@@ -95,9 +97,9 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
       await call(api, 'DELETE /services/{id}', { id: proxyName })
       throw new Error('the proxy was removed again, because its ports are taken. Free them, or add --force')
     }
-    if (process.exitCode !== 0) return
-    const text = 'The proxy runs. Give a service a label such as skep.http=shop.example.org:8080'
-    console.log(format === 'json' ? JSON.stringify({ service: proxyName }) : text)
+    if (process.exitCode !== 0) return readProgress(api, [proxyName])
+    setOutcome({ service: proxyName }, { isOneLine: true })
+    console.log('The proxy runs. Give a service a label such as skep.http=shop.example.org:8080')
   })
 
 httpCommand
@@ -105,13 +107,12 @@ httpCommand
   .summary('Remove the proxy')
   .description(`Removes the service ${proxyName}. The labels and the certificates stay.`)
   .action(async () => {
-    const { format } = httpCommand.opts()
     const api = connect()
     const existing = (await call(api, 'GET /services')).find(isOwnProxy)
     if (existing !== undefined) await call(api, 'DELETE /services/{id}', { id: existing.ID })
     const removed = existing !== undefined
-    const text = removed ? 'The proxy is removed.' : `The swarm has no service ${proxyName}.`
-    console.log(format === 'json' ? JSON.stringify({ removed }) : text)
+    setOutcome({ removed }, { isOneLine: true })
+    console.log(removed ? 'The proxy is removed.' : `The swarm has no service ${proxyName}.`)
   })
 
 httpCommand

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { call } from '../../../routes/call.js'
-import { hostOption } from '../../../cli/flags.js'
+import { hostOption, outcomeOption } from '../../../cli/flags.js'
+import { setOutcome } from '../../../cli/outcome.js'
 import { connect } from '../../../cli/target.js'
 
 const testCommand = new Command('test')
@@ -9,8 +10,11 @@ const testCommand = new Command('test')
     'Sends a message from this manager to each URL of skep.notify. Fails unless all receivers accept it.',
   )
   .addOption(hostOption())
+  .addOption(outcomeOption('the receivers'))
   .action(async () => {
-    const { receiver, receivers = [receiver] } = await call(connect(), 'POST /skep/v1/notify/test')
+    const result = await call(connect(), 'POST /skep/v1/notify/test')
+    setOutcome(result)
+    const { receiver, receivers = [receiver] } = result
     for (const name of receivers) console.log(`${name} has accepted a test message.`)
   })
 

@@ -7,7 +7,8 @@ import { fetchVariables } from '../../../cli/compose/stored-variables.js'
 import { findRepository } from '../../../cli/deploy/check-sources.js'
 import { findDefaultBranch } from '../../../cli/deploy/git-message.js'
 import { fetchNodePlatform } from '../../../cli/deploy/node-platform.js'
-import { hostOption } from '../../../cli/flags.js'
+import { hostOption, outcomeOption } from '../../../cli/flags.js'
+import { setOutcome } from '../../../cli/outcome.js'
 import { relabelSwarm } from '../../../cli/label/command.js'
 import { getCurrentStack, listStackServices } from '../../../cli/names/index.js'
 import { printUnwrapped } from '../../../cli/output.js'
@@ -43,6 +44,7 @@ deploys each push and gives each pull request a preview.`,
   .option('--replace', 'Renew the users, whose old credentials then end', false)
   .option('-y, --yes', 'Open the port for users, and grant what the stack needs, without asking', false)
   .addOption(hostOption())
+  .addOption(outcomeOption('the users and the workflow'))
   .action(async ({ output, branch: chosenBranch, withData, expires, replace, yes }) => {
     const stack = getCurrentStack()
     const repository = findRepository(process.cwd())
@@ -64,28 +66,31 @@ deploys each push and gives each pull request a preview.`,
     const common = { role: 'deploy', lifetimeSeconds: expires, replace } as const
     const previews = { stackName: stack, withData }
     // This user comes first, because an older swarm refuses it. Production's credential then stays valid.
-    await createUser(
+    const preview = await createUser(
       api,
       { ...common, name: `${stack}-ci-preview`, stacks: [], previews },
       yes,
       saveTo(previewOutput),
     )
+    setOutcome({ users: [preview.user] })
     const {
       user,
       host,
       hosts = [host],
     } = await createUser(api, { ...common, name: `${stack}-ci`, stacks: [stack] }, yes, saveTo(output))
-    printUnwrapped(
-      formatWorkflow({
-        stack,
-        branch,
-        directory: relative(repository ?? '', '') || '.',
-        flags: listProjectFlags(),
-        envFile: getDefaultEnvFile(),
-        platform: await fetchNodePlatform(api),
-        withData,
-      }),
-    )
+    const users = [user, preview.user]
+    setOutcome({ users })
+    const workflow = formatWorkflow({
+      stack,
+      branch,
+      directory: relative(repository ?? '', '') || '.',
+      flags: listProjectFlags(),
+      envFile: getDefaultEnvFile(),
+      platform: await fetchNodePlatform(api),
+      withData,
+    })
+    setOutcome({ users, workflow })
+    printUnwrapped(workflow)
     console.error(
       [
         `Both users may connect to ${hosts.join(', ')} until ${timeText(user.expiresAt)}. On GitHub, create the environment production, and allow only the branch ${branch} in it. Give GitHub the credentials, and then delete the files:`,

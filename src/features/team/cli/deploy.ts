@@ -6,6 +6,7 @@ import { deploy, type DeployOptions } from '../../../cli/deploy/deploy.js'
 import { stepProgress } from '../../../cli/deploy/step-progress.js'
 import { startDeadline } from '../../../cli/deploy/timeout.js'
 import { env } from '../../../cli/env.js'
+import { setFailure } from '../../../cli/outcome.js'
 import { tolerating, type DaemonClient } from '../../../client/daemon-client.js'
 import type { Project } from '../../../compose/project.js'
 import { errorText } from '../../../model/errors.js'
@@ -70,7 +71,7 @@ async function deployCopy(
     const json = { ...flags, services, replace: existing !== undefined }
     if (options.dryRun) {
       const content = await call(api, 'POST /skep/v1/stacks/{id}/copy/plan', { id, json })
-      if (options.format === 'text') printContent(id, from, content)
+      printContent(id, from, content)
       return applyStack(api, id, calls, applyOptions)
     }
     await calls.plan()
@@ -84,7 +85,9 @@ async function deployCopy(
       return await applyStack(api, id, calls, applyOptions)
     } catch (error) {
       // Exit code 1 would say that nothing has changed.
-      console.error(`stack ${id} is not deployed: ${errorText(error)}`)
+      const text = `stack ${id} is not deployed: ${errorText(error)}`
+      console.error(text)
+      setFailure(error, text)
       return exitCodes.failed
     }
   })

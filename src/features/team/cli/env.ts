@@ -2,12 +2,14 @@ import { Command } from 'commander'
 import { ask } from '../../../cli/ask.js'
 import { addProjectFlags } from '../../../cli/compose/flags.js'
 import { fetchVariables } from '../../../cli/compose/stored-variables.js'
-import { collectRepeated, formatOption, hostOption, printAs } from '../../../cli/flags.js'
+import { collectRepeated, formatOption, hostOption, outcomeOption, printAs } from '../../../cli/flags.js'
+import { readOutcome } from '../../../cli/outcome.js'
 import { findCurrentProject } from '../../../cli/names/here.js'
 import { printUnwrapped } from '../../../cli/output.js'
 import { formatTable } from '../../../cli/table.js'
 import { connect } from '../../../cli/target.js'
 import { formatRelativeTime } from '../../../cli/times.js'
+import type { DaemonClient } from '../../../client/daemon-client.js'
 import { readToEnd } from '../../../client/user-file.js'
 import { distinctLength, type StoredVariable } from '../../../model/stacks/variables.js'
 import { decodeText } from '../../../model/text/decode.js'
@@ -17,8 +19,10 @@ import { call } from '../../../routes/call.js'
 import { checkKeepsProject, formatEnvFile, readEnvFile } from './env-files.js'
 
 const newCommand = (name: string) => addProjectFlags(new Command(name)).addOption(hostOption())
+const newChange = (name: string) =>
+  newCommand(name).addOption(outcomeOption('the stored variables, without values'))
 
-const setCommand = newCommand('set')
+const setCommand = newChange('set')
   .summary('Store variables')
   .description(
     `Stores variables for the next deployment. For a name without a value, it asks, or reads standard input. That keeps
@@ -38,7 +42,7 @@ the value out of your shell's history.`,
     )
   })
 
-const importCommand = newCommand('import')
+const importCommand = newChange('import')
   .summary('Store the variables of an env file')
   .description(
     "Reads a file as Compose reads .env, and stores its variables. References such as ${NAME} stay references. The stack's other variables stay. - is standard input.",
@@ -82,13 +86,15 @@ const listCommand = newCommand('ls')
     printAs(format, variables, formatTable([['NAME', 'STACK', 'CHANGED', 'VALUE'], ...rows]).join('\n'))
   })
 
-const removeCommand = newCommand('rm')
+const removeCommand = newChange('rm')
   .summary('Remove stored variables')
   .description('Removes stored variables. Running services keep them until the next deployment.')
   .argument('<NAME...>', '', collectRepeated)
   .action(async (remove) => {
-    await call(connect(), 'POST /skep/v1/stacks/{id}/variables', { id: chooseStack(), json: { remove } })
+    const [api, id] = [connect(), chooseStack()]
+    await call(api, 'POST /skep/v1/stacks/{id}/variables', { id, json: { remove } })
     for (const name of remove) console.log(name)
+    await readVariableNames(api, id)
   })
 
 export const envCommand = new Command('env')
@@ -125,6 +131,14 @@ function withoutLineEnd(text: string): string {
   return line.includes('\n') ? text : line
 }
 
+/** Gives a stack's variables as the outcome. Their values stay out, as in the text. */
+function readVariableNames(api: DaemonClient, id: string): Promise<void> {
+  return readOutcome(async () => {
+    const stored = await fetchVariables(api, id)
+    return { variables: stored.map(({ name, stackName, updatedAt }) => ({ name, stackName, updatedAt })) }
+  })
+}
+
 async function store(id: string, variables: readonly StoredVariable[]): Promise<void> {
   const api = connect()
   const before = await fetchVariables(api, id)
@@ -133,6 +147,7 @@ async function store(id: string, variables: readonly StoredVariable[]): Promise<
   const json = { set, ...(templates.length > 0 && { templates }) }
   await call(api, 'POST /skep/v1/stacks/{id}/variables', { id, json })
   console.log(`Stored ${Object.keys(set).join(', ')} for the next deployment of ${id}.`)
+  await readVariableNames(api, id)
 
   const others = before.filter(({ name }) => !Object.hasOwn(set, name))
   for (const { name, value = '' } of before) {
