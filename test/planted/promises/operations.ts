@@ -19,6 +19,23 @@ export const operationPromises: readonly ProductPromise[] = [
     ],
   },
   {
+    text: 'A command that changes something prints one JSON document',
+    page: 'docs/reference/cli.md',
+    faults: [
+      {
+        name: 'a deployment gives its first response instead of its verdict',
+        edits: [
+          {
+            file: 'src/cli/deploy/apply.ts',
+            text: 'setOutcome(withVerdict(stored, result.report))',
+            replacement: 'setOutcome(stored)',
+          },
+        ],
+        noticedBy: { file: 'e2e/cli/json.test.ts', name: 'with --format json, stdout has one document' },
+      },
+    ],
+  },
+  {
     text: 'An update loses no request',
     page: 'docs/updates.md',
     faults: [
