@@ -1,7 +1,7 @@
 // Checks on a real disk what `sim/leftovers` assumes of a node.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -18,29 +18,32 @@ function setUp(t: TestContext) {
   t.after(() => rmSync(directory, { recursive: true }))
   const node = new DirectoryNode(new SimulatedEnv(), join(directory, 'node'))
   const run = (name: string, script: string) => execFileSync('sh', ['-ec', script], { cwd: node.path(name) })
-  const survey = (path: string, isDatabase = false) => hostFiles.survey(path, isDatabase, t.signal)
+  const survey = (path: string, readsContents = false) => hostFiles.survey(path, readsContents, t.signal)
   return { directory, node, run, survey }
 }
 
-test('a copy names its sources, and has their files', { skip }, async (t) => {
+test('a moved copy has the files of its source, until any of them changes', { skip }, async (t) => {
   const { directory, node, run, survey } = setUp(t)
   node.write('data', 'rows')
-  run('data', 'mkdir pg_wal; touch pg_wal/1; ln -s file link')
+  run('data', 'mkdir empty; ln -s file link; ln file twin; truncate -s 1T sparse')
   await writeMarker(node.path('data'), { id: 'a', atMs: 1 })
-  const move = async (path: string) => {
-    const staging = mkdtempSync(join(directory, 'staging'))
-    await hostFiles.stage(hostFiles.pack(path, t.signal), staging, t.signal)
-    return join(staging, 'copy')
-  }
-  const second = await move(node.path('data'))
-  const third = await move(second)
+  const staging = mkdtempSync(join(directory, 'staging'))
+  await hostFiles.stage(hostFiles.pack(node.path('data'), t.signal), staging, t.signal)
   await writeMarker(node.path('data'), { id: 'a', atMs: 1, oldSinceMs: 2 })
-  renameSync(node.path('data'), join(directory, 'aside'))
+  const copy = join(staging, 'copy')
+  const countUnique = async (readsContents: boolean) => {
+    const [source, moved] = await Promise.all([
+      survey(node.path('data'), readsContents),
+      survey(copy, readsContents),
+    ])
+    assert.deepEqual([source.files.length, source.isComplete], [5, true])
+    return source.files.filter((file) => !moved.files.includes(file)).length
+  }
 
-  const [a, b, c] = [await survey(join(directory, 'aside')), await survey(second), await survey(third)]
-  assert.deepEqual([a.sources, c.sources], [[], [a.stamp, b.stamp]])
-  assert.deepEqual([c.files, c.files.length], [a.files, 3])
-  assert.equal((await survey(third, true)).files.length, 2)
+  run('data', `cd ${copy}; touch new empty/new`)
+  assert.deepEqual([await countUnique(false), await countUnique(true)], [0, 0])
+  run('data', `cd ${copy}; touch -r file ../time; printf ROWS >file; touch -r ../time file; rm -r empty`)
+  assert.deepEqual([await countUnique(false), await countUnique(true)], [1, 3])
 })
 
 test('a node deletes a leftover only as the manager has seen it', { skip }, async (t) => {

@@ -79,7 +79,7 @@ function Leftovers({ rows }: { readonly rows: readonly NodeVolume[] }) {
       {mayAdminister && (
         <p class="quiet">
           Those that provably hold nothing unique expire, and <code>{aimed('skep prune')}</code> deletes them
-          now. To delete another one, run <code>{aimed('skep volume rm NAME --node NODE')}</code>.
+          now. To delete the others too, run <code>{aimed('skep prune --volumes')}</code>.
         </p>
       )}
     </Section>

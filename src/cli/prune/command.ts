@@ -6,23 +6,31 @@ import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
 import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 import { formatPrunedLeftovers } from '../volume/leftover-text.js'
+import { adviseOnKeptLeftovers, deleteKeptLeftovers } from './kept-leftovers.js'
 
 export const pruneCommand = new Command('prune')
   .summary('Remove the images and leftover volumes that nothing needs')
   .description(
     `Removes old images now, and the stored builds of older revisions. To go back to such a revision, you must build it
 again. The current and the previous images of each service and stack stay, and so do your own images and
-containers, and the build cache. Deletes a leftover volume only if it provably holds nothing unique, and lists the
-others. On a manager it prunes all nodes, and on a worker only that node's images.`,
+containers, and the build cache. Deletes a leftover volume only if it is empty, or if the copy in use has each of its
+files, and lists the others. On a manager it prunes all nodes, and on a worker only that node's images.`,
   )
   .option('--dry-run', 'Remove nothing, and list what would be removed')
   .option('--node <NODE>', 'Prune only this node', nonEmpty)
+  .option('--volumes', 'Also delete the leftover volumes whose files may be unique, after a question')
+  .option('-y, --yes', 'Do not ask')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the response of /skep/v1/prune'))
-  .action(async ({ dryRun, node = '', format }) => {
+  .action(async ({ dryRun = false, node = '', volumes, yes = false, format }) => {
+    const client = connect()
     const route = dryRun ? 'POST /skep/v1/prune/plan' : 'POST /skep/v1/prune'
-    const result = await call(connect(), route, { query: { node } })
-    printAs(format, result, result.nodes.length > 0 ? pruneText(result, dryRun === true) : undefined)
+    let result = await call(client, route, { query: { node } })
+    const say = (text: string) => format === 'text' && console.log(text)
+    if (result.nodes.length > 0) say(pruneText(result, dryRun))
+    if (volumes) result = await deleteKeptLeftovers(client, result, { dryRun, yes, say })
+    else for (const line of adviseOnKeptLeftovers(result, node)) say(line)
+    printAs(format, result)
     for (const warning of result.warnings ?? [])
       console.error(`WARNING: some leftovers were not checked: ${warning}`)
     for (const error of result.errors) console.error(`skep: ${error}`)

@@ -6,10 +6,10 @@ import type { PruneResult } from '../../routes/schema/prune.js'
 import { formatTable } from '../table.js'
 import { formatAge } from '../times.js'
 
-type Leftover = NonNullable<PruneResult['leftovers']>[number]
+export type LeftoverEntry = NonNullable<PruneResult['leftovers']>[number]
 
 /** @param title the heading of the names. */
-export function formatLeftovers(title: string, leftovers: readonly Leftover[]): string[] {
+export function formatLeftovers(title: string, leftovers: readonly LeftoverEntry[]): string[] {
   if (leftovers.length === 0) return []
   const rows = leftovers.map(({ name, hostname, sizeBytes, leftover }) => [
     name,
@@ -21,8 +21,8 @@ export function formatLeftovers(title: string, leftovers: readonly Leftover[]): 
   return ['', ...formatTable([[title, 'NODE', 'SIZE', 'LEFT', 'ORIGIN'], ...rows])]
 }
 
-/** Lists the leftovers that a prune has deleted, and then the others, each with its reason and its command. */
-export function formatPrunedLeftovers(leftovers: readonly Leftover[], dryRun: boolean): string[] {
+/** Lists the leftovers that a prune has deleted, and then the others with their reasons. */
+export function formatPrunedLeftovers(leftovers: readonly LeftoverEntry[], dryRun: boolean): string[] {
   const deleted = leftovers.filter(({ keptBecause }) => keptBecause === undefined)
   const kept = leftovers.filter(({ keptBecause }) => keptBecause !== undefined)
   return [
@@ -32,8 +32,9 @@ export function formatPrunedLeftovers(leftovers: readonly Leftover[], dryRun: bo
   ]
 }
 
-function formatAdvice({ name, hostname, leftover, keptBecause }: Leftover): string[] {
+function formatAdvice({ name, hostname, leftover, keptBecause, mayBeNeeded }: LeftoverEntry): string[] {
   const reason = `${name} on ${hostname} stays, because ${keptBecause}.`
+  if (mayBeNeeded === false) return [reason]
   if (name.startsWith('/')) return [`${reason} If you do not need it, delete it there.`]
   const verbs = leftover.origin === 'newer-copy' ? ['forget', 'rm'] : ['rm']
   const commands = verbs.map((verb) => argv(`skep volume ${verb}`, name, { '--node': hostname }))

@@ -19,7 +19,7 @@ export function listText({ volumes }: NodeVolumeList): string {
   const used = formatVolumes(volumes.filter(({ leftover }) => leftover === undefined))
   if (leftovers.length === 0) return used
   const advice =
-    "'skep prune' deletes the leftovers that hold nothing unique, and says how to delete the others."
+    "'skep prune' deletes the leftovers that hold nothing unique, and 'skep prune --volumes' the others too."
   return [used, ...formatLeftovers('LEFTOVER', leftovers), '', advice].join('\n')
 }
 

@@ -25,16 +25,15 @@ import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
 import { isSameContainer, isTransientPath, listAnonymousVolumes } from './anonymous.js'
 
-/**
- * How many written volumes that updates have left at one path are kept, besides the first. The first has the files of
- * the longest time.
- */
+/** How many written volumes that updates have left at one path are kept, besides the first. */
 const maxRecentVolumes = 2
 
 /** An anonymous volume, with the last task that has run on it. */
 export interface VolumeWithOwner {
   readonly volume: KeptVolume
   readonly owner: Task
+  /** Set if later updates will release the volume. */
+  readonly isTemporary?: true
 }
 
 /** Whether a path is known to have data: a label says so, or it is a database's directory. */
@@ -59,19 +58,30 @@ function planKeptVolumes(view: View, service: Service): readonly VolumeWithOwner
       planned.push({ owner, volume: isUnwanted ? { ...volume, state: 'released' } : volume })
     }
   }
-  return releaseSurplus(planned)
+  return releaseSurplus(view, planned)
 }
 
-/** An image that ships files in its `VOLUME` leaves a volume at each update, and those must not fill the disk. */
-function releaseSurplus(planned: readonly VolumeWithOwner[]): readonly VolumeWithOwner[] {
+/**
+ * An image that ships files in its `VOLUME` leaves a volume at each update, and those must not fill the disk. So the
+ * surplus goes with the task history, as all do in Docker. A volume that a service mounts by name is no surplus.
+ */
+function releaseSurplus(view: View, planned: readonly VolumeWithOwner[]): readonly VolumeWithOwner[] {
   const fromUpdates = planned
-    .filter(({ volume }) => volume.isFromUpdate && volume.state === 'written')
+    .filter(
+      ({ volume }) => volume.isFromUpdate && volume.state === 'written' && !isMountedByName(view, volume),
+    )
     .sort((a, b) => createdClusterMs(a.owner) - createdClusterMs(b.owner))
-  const byTarget = groupBy(fromUpdates, ({ volume }) => volume.target)
-  const surplus = [...byTarget.values()].flatMap((left) => left.slice(1, -maxRecentVolumes))
-  return planned.map((left) =>
-    surplus.includes(left) ? { ...left, volume: { ...left.volume, state: 'released' } } : left,
-  )
+  const byTarget = [...groupBy(fromUpdates, ({ volume }) => volume.target).values()]
+  const temporary = byTarget.flatMap((left) => left.slice(1))
+  const surplus = byTarget.flatMap((left) => left.slice(1, -maxRecentVolumes))
+  return planned.map((left) => {
+    if (surplus.includes(left)) return { ...left, volume: { ...left.volume, state: 'released' } }
+    return temporary.includes(left) ? { ...left, isTemporary: true } : left
+  })
+}
+
+function isMountedByName(view: View, { name }: KeptVolume): boolean {
+  return view.services.countBy('localVolume', volumeKey({ type: 'volume', source: name })) > 0
 }
 
 /** Lists the tasks that have run in a task's slot after it. */
@@ -148,10 +158,8 @@ export function listOutdatedRecords(view: View, service: Service) {
  * Lists the volumes that a service has left behind, and that nobody has deleted, mounted by name or declared scratch.
  */
 export function listLeftVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
-  const isMounted = ({ name }: KeptVolume) =>
-    view.services.countBy('localVolume', volumeKey({ type: 'volume', source: name })) > 0
   return planKeptVolumes(view, service).filter(
-    ({ volume }) => volume.state !== 'released' && !isMounted(volume),
+    ({ volume }) => volume.state !== 'released' && !isMountedByName(view, volume),
   )
 }
 

@@ -8,7 +8,7 @@ import { listLeftovers } from './leftovers.js'
 const hourMs = 3600_000
 /** How long a user can return to a leftover, even if it holds nothing unique. */
 const leftoverLifetimeMs = 7 * 24 * hourMs
-/** A check may read the names of all files on a node, so it is rare. A new leader first lets the swarm settle. */
+/** A check may read whole volumes, so it is rare. A new leader first lets the swarm settle. */
 const checks = { firstMs: hourMs, everyMs: 24 * hourMs }
 
 /** Deletes the leftovers that are older than `leftoverLifetimeMs`, and provably hold nothing unique. */

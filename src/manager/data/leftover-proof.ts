@@ -1,14 +1,13 @@
-// Decides whether a leftover provably holds nothing unique. It must be empty, or the unchanged source of a verified move
-// whose files are still in use. Each function returns the reason for a doubt, or undefined if there is none.
+// Decides whether a leftover provably holds nothing unique. It must be empty, or the copy in use must have each of its
+// files, byte for byte. Each function returns a reason to keep the leftover, or undefined if there is none. An
+// "obstacle" means that the swarm may still need the leftover. A "doubt" means only that a user may want its files.
 import type { LocalVolume } from '../../model/objects.js'
-import { isRunning } from '../../model/tasks/task-predicates.js'
 import { describeDifference, type DataFacts } from '../../model/volumes/data-check.js'
-import { holdsDatabase } from '../../model/volumes/database-directories.js'
 import type { Survey } from '../../model/volumes/leftovers.js'
 import { isChosen, parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { findOriginalName } from '../../model/volumes/volume-move.js'
 import type { View } from '../../store/schema.js'
-import { findCopy, findReplicaService, listCopies, listTasksUsing } from './copies.js'
+import { findCopy, findReplicaService, listCopies } from './copies.js'
 import type { Leftover } from './leftovers.js'
 import { findActiveMove } from './moves.js'
 
@@ -17,78 +16,73 @@ export const mayBeUnique = 'its files may exist nowhere else'
 const getOriginalName = ({ origin, volume: { name } }: Leftover): string =>
   origin === 'set-aside' ? (findOriginalName(name) ?? name) : name
 
-/** Finds the reasons to keep a leftover that hold whatever is in it. */
-export function doubtLeftover(view: View, leftover: Leftover): string | undefined {
-  const { origin, volume, node } = leftover
-  if (volume.driver === 'bind') return 'Skep never deletes a path of the host'
-  if (origin === 'newer-copy') return 'it has the newest files'
+const describeCopy = ({ hostname }: LocalVolume): string => `the copy in use on ${hostname}`
+
+/** Lists the copies that existing services use in place of a leftover. */
+export function listCopiesInUse(view: View, leftover: Leftover): readonly LocalVolume[] {
+  return listCopies(view, parseVolumeName(getOriginalName(leftover))).filter(
+    (copy) => isChosen(copy) && copy.users.some((replica) => findReplicaService(view, replica)),
+  )
+}
+
+/** Finds an obstacle in the store. */
+export function findObstacle(view: View, leftover: Leftover): string | undefined {
+  if (leftover.volume.driver === 'bind') return 'Skep never deletes a path of the host'
+  if (leftover.origin === 'newer-copy') return 'it has the newest files'
+
+  const name = getOriginalName(leftover)
+  const copies = listCopies(view, parseVolumeName(name))
+  if (findActiveMove(view, name) !== undefined || copies.some(({ lock }) => lock !== undefined))
+    return 'a backup, a move or a restore is running'
+  if (copies.some(({ state }) => state !== undefined && !['old', 'found'].includes(state.kind)))
+    return 'the restored swarm has yet to confirm the newest copy'
+
+  for (const copy of listCopiesInUse(view, leftover)) {
+    if (view.nodes.get(copy.nodeId)?.status.state !== 'ready') return `${describeCopy(copy)} is out of reach`
+    if (copy.failedInit !== undefined) return `${describeCopy(copy)} has failed its first start`
+  }
+  return undefined
+}
+
+/**
+ * Finds an obstacle in what a node says about a copy in use.
+ * @param copy the record, as it was before the node reported `facts`.
+ */
+export function findObstacleOnDisk(copy: LocalVolume, facts: DataFacts | undefined): string | undefined {
+  if (facts?.isPlain !== true) return `${describeCopy(copy)} is missing`
+  const isEmptied = copy.marker?.hasFiles === true && facts.hasFiles === false
+  const difference = describeDifference(facts, copy.marker) ?? (isEmptied ? 'is empty' : undefined)
+  return difference === undefined ? undefined : `${describeCopy(copy)} ${difference}`
+}
+
+/** Finds a doubt that holds whatever is in the leftover. */
+export function doubtLeftover(view: View, { origin, volume, node }: Leftover): string | undefined {
   // A user may have created these, and may expect to find them again.
   const isUsers = origin === 'removed' && volume.stackName === undefined
   if (isUsers || origin === 'anonymous' || origin === 'other-copy') return mayBeUnique
   if (origin === 'scratch' && volume.taskIds?.length !== 0) return 'an ended task still has it'
   // If these files are missing, their record is the only sign of the loss.
   const copy = findCopy(view, parseVolumeName(volume.name), node.id)
-  if (origin === 'removed' && copy?.marker?.hasFiles === true) return mayBeUnique
-
-  const name = getOriginalName(leftover)
-  const copies = listCopies(view, parseVolumeName(name))
-  if (findActiveMove(view, name) !== undefined || copies.some(({ lock }) => lock !== undefined))
-    return 'a backup, a move or a restore is running'
-  const isInDoubt = ({ state }: LocalVolume) => state !== undefined && !['old', 'found'].includes(state.kind)
-  return copies.some(isInDoubt) ? 'the restored swarm has yet to confirm the newest copy' : undefined
-}
-
-/** Finds the copy in use that has the same marker ID as a leftover. Only that can descend from it. */
-export function findSuccessor(view: View, leftover: Leftover, facts: DataFacts): LocalVolume | undefined {
-  const { marker } = facts
-  if (marker?.oldSinceMs === undefined) return undefined
-  const copies = listCopies(view, parseVolumeName(getOriginalName(leftover)))
-  return copies.find((copy) => isChosen(copy) && copy.marker?.id === marker.id)
-}
-
-export function isDatabase(view: View, { mountedBy }: LocalVolume): boolean {
-  return mountedBy.some(({ serviceId, target }) =>
-    holdsDatabase(view.services.get(serviceId)?.spec ?? {}, target),
-  )
-}
-
-/** Checks what the store knows about a successor. */
-export function doubtSuccessor(view: View, copy: LocalVolume): string | undefined {
-  const subject = `its successor on ${copy.hostname}`
-  if (view.nodes.get(copy.nodeId)?.status.state !== 'ready') return `${subject} is out of reach`
-  const isUsed = isDatabase(view, copy)
-    ? listTasksUsing(view, copy, copy.nodeId).some(isRunning)
-    : copy.users.some((replica) => findReplicaService(view, replica))
-  return isUsed && copy.failedInit === undefined ? undefined : `${subject} is not in use`
-}
-
-interface Evidence {
-  readonly leftover: Survey
-  readonly successor: Survey
-  /** The successor's record, as it was before its node reported `facts`. */
-  readonly copy: LocalVolume
-  readonly facts: DataFacts
-  readonly isDatabase: boolean
+  return origin === 'removed' && copy?.marker?.hasFiles === true ? mayBeUnique : undefined
 }
 
 /**
- * Checks what the two nodes have read. The successor must still have each file unchanged. A database rewrites its
- * files, so there each must exist, and most must be unchanged: a database that has started afresh has the same names.
+ * Finds the copy in use that was moved from a leftover. Only the leftover's marker says "old", which shows that the two
+ * are not one directory on shared storage.
  */
-export function doubtEvidence(evidence: Evidence): string | undefined {
-  const { leftover, successor, copy } = evidence
-  const subject = `its successor on ${copy.hostname}`
-  const difference = describeDifference(evidence.facts, copy.marker)
-  if (difference !== undefined) return `${subject} ${difference}`
-  if (!successor.sources.includes(leftover.stamp)) return 'no move has verified the files that it has now'
-  if (!leftover.isComplete || !successor.isComplete) return 'it has too many files to compare'
+export function findSuccessor(
+  copies: readonly LocalVolume[],
+  { marker }: DataFacts,
+): LocalVolume | undefined {
+  if (marker?.oldSinceMs === undefined) return undefined
+  return copies.find((copy) => copy.marker?.id === marker.id)
+}
 
+/** Compares the surveys of a leftover and of the copy in use. An earlier version of a file counts as unique. */
+export function doubtFiles(leftover: Survey, successor: Survey, copy: LocalVolume): string | undefined {
+  if (!leftover.isComplete || !successor.isComplete)
+    return `it or ${describeCopy(copy)} is too large to compare`
   const versions = new Set(successor.files)
-  const changed = leftover.files.filter((file) => !versions.has(file))
-  if (changed.length === 0) return undefined
-  const getPath = (file: string) => file.split(' ')[0]
-  const paths = new Set(successor.files.map(getPath))
-  if (!changed.every((file) => paths.has(getPath(file)))) return `${subject} lacks some of its files`
-  const isSameDatabase = evidence.isDatabase && changed.length < leftover.files.length / 2
-  return isSameDatabase ? undefined : `${subject} has other versions of its files`
+  if (leftover.files.every((file) => versions.has(file))) return undefined
+  return `some of its files have changed or are gone in ${describeCopy(copy)}`
 }

@@ -7,11 +7,12 @@ import type { View } from '../../store/schema.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import type { CalleeOf, CallOptions } from '../../wire/rpc/index.js'
 import {
-  doubtEvidence,
+  doubtFiles,
   doubtLeftover,
-  doubtSuccessor,
+  findObstacle,
+  findObstacleOnDisk,
   findSuccessor,
-  isDatabase,
+  listCopiesInUse,
   mayBeUnique,
 } from './leftover-proof.js'
 import { listLeftovers, type Leftover } from './leftovers.js'
@@ -23,8 +24,21 @@ export interface RemovalContext {
   readonly options: CallOptions
 }
 
-/** A proof names the leftover's stamp, unless the leftover is empty. */
-type Verdict = { readonly doubt: string } | { readonly stamp?: string; readonly successor?: LocalVolume }
+/** Why a leftover stays. */
+export interface Retention {
+  readonly reason: string
+  /** True for an obstacle, and false for a doubt. See `leftover-proof.ts`. */
+  readonly mayBeNeeded: boolean
+}
+
+/** A proof is empty if the leftover is. */
+interface Proof {
+  readonly stamp?: string
+  readonly successor?: LocalVolume
+}
+
+const obstacle = (reason: string): Retention => ({ reason, mayBeNeeded: true })
+const doubt = (reason: string): Retention => ({ reason, mayBeNeeded: false })
 
 /**
  * Deletes a leftover if it provably holds nothing unique.
@@ -35,59 +49,71 @@ export async function removeIfRedundant(
   context: RemovalContext,
   leftover: Leftover,
   dryRun = false,
-): Promise<string | undefined> {
+): Promise<Retention | undefined> {
   const verdict = await judge(context, leftover)
-  if ('doubt' in verdict) return verdict.doubt
+  if ('reason' in verdict) return verdict
   // The surveys may have taken minutes.
   const { stamp, successor } = verdict
-  if (!isStillValid(await context.readView(), leftover, successor)) return 'its use has just changed'
+  if (!isStillValid(await context.readView(), leftover, successor))
+    return obstacle('its use has just changed')
   if (dryRun) return undefined
   const request = { name: leftover.volume.name, ...(stamp !== undefined && { stamp }) }
   const { getCallee, options } = context
   const isRemoved = await getCallee(leftover.node.id).call(volumeCalls.removeUnchanged, request, options)
-  return isRemoved ? undefined : 'it has just changed, or a container has it'
+  return isRemoved ? undefined : obstacle('it has just changed, or a container has it')
 }
 
 function isStillValid(view: View, leftover: Leftover, successor: LocalVolume | undefined): boolean {
   const [current] = listLeftovers(view, leftover.node, [leftover.volume])
-  if (current?.origin !== leftover.origin || doubtLeftover(view, current) !== undefined) return false
+  if (current?.origin !== leftover.origin) return false
+  if ((findObstacle(view, current) ?? doubtLeftover(view, current)) !== undefined) return false
   if (successor === undefined) return true
-  const copy = view.localVolumes.get(successor.id)
-  if (copy === undefined || copy.state !== undefined || copy.marker?.id !== successor.marker?.id) return false
-  return doubtSuccessor(view, copy) === undefined
+  return listCopiesInUse(view, current).some(
+    ({ id, marker }) => id === successor.id && marker?.id === successor.marker?.id,
+  )
 }
 
-async function judge(context: RemovalContext, leftover: Leftover): Promise<Verdict> {
+async function judge(context: RemovalContext, leftover: Leftover): Promise<Retention | Proof> {
   const { getCallee, options } = context
   const { node, volume } = leftover
   const view = await context.readView()
   const canSurvey = (nodeId: string) =>
     clusterVersion(view) >= leftoversFeature.since &&
     nodeHasFeature(view.nodes.get(nodeId) ?? {}, leftoversFeature)
-  const tooOld = { doubt: 'a node needs an upgrade to check it' }
   const inspect = async (nodeId: string, source: string): Promise<DataFacts | undefined> =>
     (await getCallee(nodeId).call(volumeCalls.inspect, [{ type: 'volume', source }], options))[0]
 
-  const obstacle = doubtLeftover(view, leftover)
-  if (obstacle !== undefined) return { doubt: obstacle }
-  if (!canSurvey(node.id)) return tooOld
-  const own = await inspect(node.id, volume.name)
-  if (own?.isPlain !== true) return { doubt: 'skepd cannot read its files' }
-  if (own.hasFiles === false) return {}
+  const inStore = findObstacle(view, leftover)
+  if (inStore !== undefined) return obstacle(inStore)
+  const copies = listCopiesInUse(view, leftover)
+  if (![node.id, ...copies.map(({ nodeId }) => nodeId)].every(canSurvey))
+    return obstacle('a node needs an upgrade to check it')
+  for (const copy of copies) {
+    const onDisk = findObstacleOnDisk(copy, await inspect(copy.nodeId, copy.source))
+    if (onDisk !== undefined) return obstacle(onDisk)
+  }
 
-  const copy = findSuccessor(view, leftover, own)
-  if (copy === undefined) return { doubt: mayBeUnique }
-  const unfit = doubtSuccessor(view, copy)
-  if (unfit !== undefined) return { doubt: unfit }
-  if (!canSurvey(copy.nodeId)) return tooOld
-  const facts = await inspect(copy.nodeId, copy.source)
-  if (facts?.isPlain !== true) return { doubt: `its successor on ${copy.hostname} is missing` }
+  const reason = doubtLeftover(view, leftover)
+  if (reason !== undefined) return doubt(reason)
+  const facts = await inspect(node.id, volume.name)
+  if (facts?.isPlain !== true) return doubt('skepd cannot read its files')
+  if (facts.hasFiles === false) return {}
+  const successor = findSuccessor(copies, facts)
+  if (successor === undefined) return doubt(mayBeUnique)
+  // Most differences show in the sizes and times, which spares both nodes the reading of all files.
+  const byTimes = await compare(context, leftover, successor, false)
+  return 'reason' in byTimes ? byTimes : compare(context, leftover, successor, true)
+}
 
-  const kind = { isDatabase: isDatabase(view, copy) }
+async function compare(
+  { getCallee, options }: RemovalContext,
+  { node, volume }: Leftover,
+  successor: LocalVolume,
+  readsContents: boolean,
+): Promise<Retention | Proof> {
   const survey = (nodeId: string, name: string) =>
-    getCallee(nodeId).call(volumeCalls.survey, { name, ...kind }, options)
-  const files = await survey(node.id, volume.name)
-  const successor = await survey(copy.nodeId, copy.source)
-  const doubt = doubtEvidence({ leftover: files, successor, copy, facts, ...kind })
-  return doubt === undefined ? { stamp: files.stamp, successor: copy } : { doubt }
+    getCallee(nodeId).call(volumeCalls.survey, { name, readsContents }, options)
+  const own = await survey(node.id, volume.name)
+  const reason = doubtFiles(own, await survey(successor.nodeId, successor.source), successor)
+  return reason === undefined ? { stamp: own.stamp, successor } : doubt(reason)
 }

@@ -52,7 +52,7 @@ export function listLeftovers(view: View, node: Node, volumes: readonly NodeVolu
     if (kept !== undefined)
       return {
         origin: 'anonymous',
-        description: `left behind by ${replicaName(kept.task)} at ${kept.target}`,
+        description: `left behind by ${replicaName(kept.task)} at ${kept.target}${kept.isTemporary ? ', until later updates delete it' : ''}`,
       }
     const copy = findCopy(view, parseVolumeName(name), node.id) ?? copies.get(name)
     if (copy?.lock !== undefined) return undefined

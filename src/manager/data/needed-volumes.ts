@@ -30,7 +30,7 @@ import { mustComplete } from '../policy/completion.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { findLastOwner, listAnonymousVolumes } from './anonymous.js'
 import { findReplicaService, isOnHost, listCopies } from './copies.js'
-import { isKnownData, listLeftVolumes } from './kept-volumes.js'
+import { isKnownData, listLeftVolumes, type VolumeWithOwner } from './kept-volumes.js'
 import { isNonLocal, mayMount } from './mounts.js'
 
 /** A volume that a service has, or will have, at a path of its container. */
@@ -73,14 +73,16 @@ export function listInheritableVolumes(view: View, nodeId: string): readonly Vol
   return volumes
 }
 
+type LeftVolume = VolumeOfTask & KeptVolume & Pick<VolumeWithOwner, 'isTemporary'>
+
 /** Lists the anonymous volumes that replicas have left behind on a node. */
-export function listVolumesLeftOn(view: View, nodeId: string): readonly (VolumeOfTask & KeptVolume)[] {
+export function listVolumesLeftOn(view: View, nodeId: string): readonly LeftVolume[] {
   const owners = view.tasks.by('node', nodeId).filter(({ status }) => status.container?.volumes)
   const services = new Set(owners.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
   return [...services].flatMap((service) =>
     listLeftVolumes(view, service)
       .filter(({ owner }) => owner.nodeId === nodeId)
-      .map(({ volume, owner }) => ({ ...volume, service, task: owner })),
+      .map(({ volume, owner, ...rest }) => ({ ...volume, ...rest, service, task: owner })),
   )
 }
 

@@ -111,7 +111,7 @@ export function findDroppedDataProblems(view: View, services: readonly Service[]
 export function findLeftVolumeProblems(view: View, service: Service): readonly Problem[] {
   const { Name: name } = service.spec
   const problems: Problem[] = []
-  for (const { volume, owner } of listLeftVolumes(view, service)) {
+  for (const { volume, owner, isTemporary } of listLeftVolumes(view, service)) {
     const { name: source, target, state } = volume
     const node = view.nodes.get(owner.nodeId)
     const hasData = state === 'written' || (isKnownData(service, target) && node?.status.state !== 'ready')
@@ -138,7 +138,7 @@ export function findLeftVolumeProblems(view: View, service: Service): readonly P
     problems.push({
       id: problemId('anonymous', source),
       kind: 'data-left-behind',
-      text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${getHostname(node)}`,
+      text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${getHostname(node)}${isTemporary ? ', until later updates delete it' : ''}`,
       remedies,
       services: [name],
     })

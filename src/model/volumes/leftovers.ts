@@ -11,17 +11,15 @@ export const leftoverOrigins = [
 ] as const
 export type LeftoverOrigin = (typeof leftoverOrigins)[number]
 
-/** A survey lists at most this many files, because its reply must be small. */
-export const maxSurveyedFiles = 100_000
+/** A survey ends at these limits, because its reply must be small, and must come within minutes. */
+export const surveyLimits = { files: 100_000, bytes: 10 * 2 ** 30 } as const
 
 /** The files that a node has just found in a volume. They show whether another volume has the same files. */
 export interface Survey {
-  /** A hash that changes with every write to the tree. No copy of the tree has the same stamp. */
+  /** A hash that changes with every write to the tree. */
   readonly stamp: string
-  /** The stamps of the trees from which verified moves have brought these files, the latest last. */
-  readonly sources: readonly string[]
-  /** For each file and link: a hash of its path, a space, and a hash of its size and modification time. */
+  /** For each file, link and directory: a hash of its path, a space, and a hash of its version. */
   readonly files: readonly string[]
-  /** False if the tree has more than `maxSurveyedFiles`. */
+  /** False if the tree exceeds `surveyLimits`. */
   readonly isComplete: boolean
 }

@@ -37,9 +37,9 @@ export async function pruneLeftovers(
     mapLimit(reports, nodesAtOnce, async ({ nodeId, hostname, leftovers: found }) => {
       for (const leftover of found) {
         const { name, sizeBytes } = leftover.volume
-        const reason = await removeIfRedundant(context, leftover, dryRun).catch((error: unknown) => {
+        const kept = await removeIfRedundant(context, leftover, dryRun).catch((error: unknown) => {
           errors.push(`volume ${name} on ${hostname}: ${errorText(error)}`)
-          return 'a node has failed'
+          return { reason: 'a node has failed', mayBeNeeded: true }
         })
         leftovers.push({
           name,
@@ -47,7 +47,7 @@ export async function pruneLeftovers(
           hostname,
           ...(sizeBytes !== undefined && { sizeBytes }),
           leftover: toLeftoverRow(leftover),
-          ...(reason !== undefined && { keptBecause: reason }),
+          ...(kept !== undefined && { keptBecause: kept.reason, mayBeNeeded: kept.mayBeNeeded }),
         })
       }
     }),

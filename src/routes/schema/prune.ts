@@ -1,4 +1,4 @@
-import { int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
+import { flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { LeftoverSchema } from './local-volumes.js'
 import { nodeRef } from './objects.js'
 import { operation, definePlan } from './operation.js'
@@ -42,6 +42,11 @@ const PrunedLeftoverSchema = responseStruct(
     sizeBytes: optional(int64('Bytes in its files, without holes. Absent if unknown.')),
     leftover: LeftoverSchema,
     keptBecause: optional(text('Why it stays. Absent if it was deleted, or would be.')),
+    mayBeNeeded: optional(
+      flag(
+        'True if the swarm may still need it, for example because the copy in use is out of reach. False if it stays only because its files may be unique.',
+      ),
+    ),
   },
   'A leftover, and what the prune has done with it.',
 )

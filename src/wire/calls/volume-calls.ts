@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
-import { maxSurveyedFiles } from '../../model/volumes/leftovers.js'
+import { surveyLimits } from '../../model/volumes/leftovers.js'
 import { restoredNamePattern, volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { ContainerName, Id, markerFields, Time, WholeNumber } from '../bounds.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
@@ -114,11 +114,10 @@ export const volumeCalls = {
   /** Returns a `Survey`. */
   survey: defineNodeCall({
     name: 'survey-volume',
-    request: Type.Object({ name: Name, isDatabase: Type.Boolean() }),
+    request: Type.Object({ name: Name, readsContents: Type.Boolean() }),
     reply: Type.Object({
       stamp: Stamp,
-      sources: Type.Array(Stamp),
-      files: Type.Array(Type.String({ maxLength: 32 }), { maxItems: maxSurveyedFiles }),
+      files: Type.Array(Type.String({ maxLength: 32 }), { maxItems: surveyLimits.files }),
       isComplete: Type.Boolean(),
     }),
     limits: { requestBytes: 8 * kilobytes, replyBytes: 4 * megabytes, timeoutMs: 600_000, perPeer: 8 },

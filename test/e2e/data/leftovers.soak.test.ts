@@ -54,7 +54,7 @@ suite('the leftovers of a year', { skip }, () => {
   })
   after(() => lab.stop())
 
-  test('a prune deletes the sources of moves, and its commands delete the rest', async (t) => {
+  test('a prune deletes only duplicates, and one more command deletes the rest', async (t) => {
     await deploy('shop', shop(1))
     await sql('create table notes (note int); insert into notes values (0)')
     await lab.run('skep backup now shop_web')
@@ -72,25 +72,36 @@ suite('the leftovers of a year', { skip }, () => {
     await deploy('blog', shop(1).replace(/, skep.backup.*stop/, ''))
     await lab.run('skep down blog --yes')
 
-    const edited =
-      (await list()).find(({ name, leftover }) => name === 'shop_data' && leftover) ?? assert.fail()
+    const listLeft = async (name: string) =>
+      (await list()).filter((row) => row.name.startsWith(name) && row.leftover)
+    const [databases, uploads] = [await listLeft('shop_data'), await listLeft('shop_uploads')]
+    const edited = uploads.find(({ name }) => name === 'shop_uploads') ?? assert.fail()
     const host = lab.hosts.host(Number(edited.hostname.at(-1)))
-    const path = (await host.docker.ok('volume inspect -f {{.Mountpoint}} shop_data')).trim()
-    await host.exec('touch', `${path}/note`)
+    const path = (await host.docker.ok('volume inspect -f {{.Mountpoint}} shop_uploads')).trim()
+    await host.exec(
+      'sh',
+      '-c',
+      `cd ${path}; f=$(ls | head -n 1); touch -r $f ../time; echo z >$f; touch -r ../time $f`,
+    )
 
     t.diagnostic(await lab.run('skep volume ls'))
     const pruned = await lab.run('skep prune')
     t.diagnostic(pruned)
     t.diagnostic(await lab.run('skep volume ls'))
-    const left = (await list()).filter(({ name, leftover }) => name.startsWith('shop_data') && leftover)
-    assert.deepEqual(
-      left.map(({ name, hostname }) => [name, hostname]),
-      [['shop_data', edited.hostname]],
+    assert.ok(databases.length >= 3)
+    assert.equal((await listLeft('shop_data')).length, databases.length)
+    assert.match(pruned, /^DELETED LEFTOVER.*\n(.+\n)*shop_uploads\S* /m)
+    assert.match(
+      pruned,
+      new RegExp(`^shop_uploads on ${edited.hostname} stays, because some of its files`, 'm'),
     )
     assert.match(pruned, /^shop_uploads-before-\w+ on \S+ stays/m)
     assert.match(pruned, /^blog_data on \S+ stays/m)
 
-    for (const [command] of pruned.matchAll(/(?<=^ +)skep volume rm .*/gm)) await lab.run(`${command} --yes`)
+    const [command] = /(?<=^ +)skep prune --volumes/m.exec(pruned) ?? assert.fail()
+    assert.match(await lab.run(command, 1), /no terminal to ask on: add --yes/)
+    assert.equal((await listLeft('shop_data')).length, databases.length)
+    t.diagnostic(await lab.run(`${command} --yes`))
     t.diagnostic(await lab.run('skep volume ls'))
     assert.deepEqual(
       (await list()).filter(({ leftover }) => leftover),

@@ -56,10 +56,10 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const path = await pathOf(docker, name)
     await fillTree(path, megabytes)
     await writeMarker(path, { id: 'marker', atMs: 1 })
-    const tree = await describeTree(path, 'trusted.skep.sources')
+    const tree = await describeTree(path)
     const assertMoved = async () => {
       await awaitRetirement(docker, name)
-      assert.equal(await describeTree(await pathOf(podman, name), 'trusted.skep.sources'), tree)
+      assert.equal(await describeTree(await pathOf(podman, name)), tree)
     }
     return { path, assertMoved }
   }

@@ -77,29 +77,54 @@ export const dataPromises: readonly ProductPromise[] = [
     page: 'docs/reference/volumes.md',
     faults: [
       {
-        name: 'any move counts as the proof',
+        name: 'one common file counts as the proof',
         edits: [
           {
             file: 'src/manager/data/leftover-proof.ts',
-            text: '!successor.sources.includes(leftover.stamp)',
-            replacement: 'successor.sources.length === 0',
+            text: 'leftover.files.every(',
+            replacement: 'leftover.files.some(',
           },
         ],
-        noticedBy: {
-          file: 'sim/leftovers/leftovers.test.ts',
-          name: 'a user has written to it',
-        },
+        noticedBy: { file: 'sim/leftovers/leftovers.test.ts', name: 'its successor has changed one file' },
       },
       {
-        name: 'a database that has started afresh counts as the successor',
+        name: 'the same size and time count as the same content',
         edits: [
           {
-            file: 'src/manager/data/leftover-proof.ts',
-            text: 'changed.length < leftover.files.length / 2',
-            replacement: 'changed.length <= leftover.files.length',
+            file: 'src/manager/data/leftover-removal.ts',
+            text: 'successor, true)',
+            replacement: 'successor, false)',
           },
         ],
-        noticedBy: { file: 'sim/leftovers/leftovers.test.ts', name: 'its successor has started afresh' },
+        noticedBy: { file: 'sim/leftovers/leftovers.test.ts', name: 'other contents of the same size' },
+      },
+      {
+        name: '`skep prune --volumes` deletes the only copy within reach',
+        edits: [
+          {
+            file: 'src/cli/prune/kept-leftovers.ts',
+            text: 'mayBeNeeded === false',
+            replacement: 'mayBeNeeded !== undefined',
+          },
+        ],
+        noticedBy: { file: 'sim/leftovers/leftovers.test.ts', name: 'its successor is down' },
+      },
+    ],
+  },
+  {
+    text: 'Updates do not delete an anonymous volume that a service mounts by name',
+    page: 'docs/reference/volumes.md',
+    faults: [
+      {
+        name: 'a volume that is mounted by name counts as surplus',
+        edits: [
+          {
+            file: 'src/manager/data/kept-volumes.ts',
+            text: "'written' && !isMountedByName(view, volume)",
+            replacement: "'written'",
+          },
+        ],
+        noticedBy: { file: 'sim/cluster/kept-volumes.test.ts', name: 'later updates spare' },
       },
     ],
   },

@@ -57,7 +57,8 @@ class Swarm {
   }
 
   async update(change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
-    const { id, version, spec } = this.manager.view.services.list()[0] ?? assert.fail()
+    const { id, version, spec } =
+      this.manager.view.services.list().find((one) => one.spec.Name === 'db') ?? assert.fail()
     const changed = { ...spec, ...change(spec) }
     await this.manager.control.updateService({
       id,
@@ -312,20 +313,43 @@ scene(
   },
 )
 
-scene('updates that each leave a volume keep the first and the latest two', '/data', async (swarm) => {
+/** Moves the task to the other worker with each update. @returns the volumes that it leaves. */
+async function leaveVolumes(swarm: Swarm, count: number): Promise<readonly string[]> {
   const left: string[] = []
-  for (let count = 0; count < 5; count++) {
+  while (left.length < count) {
     left.push(swarm.running.volume)
     const Constraints = ['node.role==worker', `node.hostname!=${swarm.running.machine.name}`]
     await swarm.update(({ TaskTemplate }) => ({
-      TaskTemplate: { ...TaskTemplate, ForceUpdate: count + 1, Placement: { Constraints } },
+      TaskTemplate: {
+        ...TaskTemplate,
+        ForceUpdate: (TaskTemplate?.ForceUpdate ?? 0) + 1,
+        Placement: { Constraints },
+      },
     }))
   }
+  return left
+}
+
+scene('updates that each leave a volume keep the first and the latest two', '/data', async (swarm) => {
+  const left = await leaveVolumes(swarm, 5)
+  const listKept = () => left.map((name) => swarm.volumes.includes(name))
+  assert.deepEqual(listKept(), [true, true, true, true, true])
+  const isAnnounced = (name: string) =>
+    swarm.alarms.find((text) => text.includes(name.slice(0, 12)))?.endsWith('until later updates delete it')
+  assert.deepEqual(left.map(isAnnounced), [false, undefined, undefined, true, true])
   await swarm.restartOften()
-  assert.deepEqual(
-    left.map((name) => swarm.volumes.includes(name)),
-    [true, false, false, true, true],
-  )
+  assert.deepEqual(listKept(), [true, false, false, true, true])
+})
+
+scene('later updates spare a volume that another service mounts by name', '/data', async (swarm) => {
+  const [, Source = assert.fail()] = await leaveVolumes(swarm, 2)
+  const ContainerSpec = { Image: 'app', Mounts: [{ Type: 'volume', Source, Target: '/data' }] }
+  await swarm.manager.control.createService({
+    spec: { Name: 'rescue', Mode: { Replicated: { Replicas: 0 } }, TaskTemplate: { ContainerSpec } },
+  })
+  await leaveVolumes(swarm, 2)
+  await swarm.restartOften()
+  assert.ok(swarm.volumes.includes(Source))
 })
 
 scene('a service returns to its volume if it mounts that by name', '/data', async (swarm) => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import { adviseOnKeptLeftovers } from '../../../src/cli/prune/kept-leftovers.js'
 import { formatPrunedLeftovers } from '../../../src/cli/volume/leftover-text.js'
 import { newId } from '../../../src/env/id.js'
 import { listCopies } from '../../../src/manager/data/copies.js'
@@ -17,7 +18,6 @@ async function createWorld(t: TestContext, seed = firstSeed): Promise<World> {
 test('the sources of moves expire after a week, also along a chain and under another name', async (t) => {
   const world = await createWorld(t)
   for (const to of ['b', 'c', 'a']) await world.move('db', to)
-  world.write(world.tree('a', 'db'), 'file1')
   await world.move('files', 'b')
   world.write(world.tree('b', 'files'), 'upload')
   const { volumes } = await world.list()
@@ -38,26 +38,41 @@ test('the sources of moves expire after a week, also along a chain and under ano
   )
 })
 
-/** Each begins after a move from `a` to `b`. */
-const doubts: Record<string, readonly [reason: RegExp, act: (world: World, name: Name) => unknown]> = {
-  'a user has written to it': [/no move has verified/, (w, name) => w.write(w.tree('a', name), 'note')],
-  'its successor is down': [/out of reach/, (w) => w.setState('b', 'down')],
-  'its successor is gone': [/is missing/, (w, name) => w.disk('b').delete(name)],
-  'its successor was emptied': [/lacks some/, (w, name) => w.tree('b', name).files.clear()],
-  'its successor has lost a file': [/lacks some/, (w, name) => w.tree('b', name).files.delete('file3')],
-  'its successor has started afresh': [/other versions/, (w, name) => w.initialize(w.tree('b', name))],
+type Scenes = Record<string, readonly [reason: RegExp, act: (world: World, name: Name) => unknown]>
+
+/** Each scene begins after a move from `a` to `b`. In these, the old copy may have unique files. */
+const doubts: Scenes = {
+  'a user has added a file': [/have changed or are gone/, (w, name) => w.write(w.tree('a', name), 'note')],
+  'its successor has changed one file': [/have changed/, (w, name) => w.write(w.tree('b', name), 'file3')],
+  'its successor has lost a file': [/are gone/, (w, name) => w.tree('b', name).files.delete('file3')],
+  'its successor has other contents of the same size and time': [
+    /have changed/,
+    (w, name) => w.initialize(w.tree('b', name)),
+  ],
+  'its successor is huge': [/too large/, (w, name) => w.write(w.tree('b', name), 'huge')],
   'its successor was forgotten': [/nowhere else/, (w, name) => w.forget(name)],
   'its successor is from a backup': [
     /nowhere else/,
     (w, name) => w.restore(name, 'c', w.tree('a', name).files),
   ],
+  'its service was removed': [
+    /nowhere else/,
+    (w, name) => w.stopTask(name).then(() => w.store.update((tx) => tx.remove('services', name))),
+  ],
+}
+
+/** In these, the swarm may have to return to the old copy. */
+const obstacles: Scenes = {
+  'its successor is down': [/out of reach/, (w) => w.setState('b', 'down')],
+  'its successor is gone': [/is missing/, (w, name) => w.disk('b').delete(name)],
+  'its successor was emptied': [/is empty/, (w, name) => w.tree('b', name).files.clear()],
   'its successor is from a snapshot': [
     /has data from/,
     (w, name) => Object.assign(w.tree('b', name).marker ?? {}, { atMs: 1 }),
   ],
-  'its service was removed': [
-    /not in use/,
-    (w, name) => w.stopTask(name).then(() => w.store.update((tx) => tx.remove('services', name))),
+  'a backup has replaced its successor, and is down': [
+    /out of reach/,
+    (w, name) => w.restore(name, 'c', w.tree('a', name).files).then(() => w.setState('c', 'down')),
   ],
   'the swarm was restored': [/yet to confirm/, (w) => w.restoreSwarm()],
   'a backup has a lock': [
@@ -76,7 +91,7 @@ const doubts: Record<string, readonly [reason: RegExp, act: (world: World, name:
   ],
 }
 
-for (const [what, [reason, act]] of Object.entries(doubts))
+for (const [what, [reason, act]] of Object.entries({ ...doubts, ...obstacles }))
   test(`an old copy stays if ${what}`, async (t) => {
     for (const name of ['db', 'files'] as const) {
       const world = await createWorld(t)
@@ -86,6 +101,8 @@ for (const [what, [reason, act]] of Object.entries(doubts))
       assert.match(row?.keptBecause ?? 'deleted', reason)
       await world.wait(9 * 24)
       assert.deepEqual(world.deleted, [])
+      await world.pruneVolumes()
+      assert.equal(world.disk('a').has(name), what in obstacles, 'after `skep prune --volumes`')
     }
   })
 
@@ -94,7 +111,7 @@ test('an old copy stays if it changes, or becomes the data, during its check', a
     const world = await createWorld(t)
     await world.move('db', 'b')
     let surveys = 0
-    world.afterSurvey = () => ++surveys === 2 && act(world)
+    world.afterSurvey = () => ++surveys === 4 && act(world)
     assert.match((await world.prune()).leftovers?.[0]?.keptBecause ?? '', /just changed/)
   }
 })
@@ -109,21 +126,43 @@ test('a copy with later writes stays after a user has returned to its source', a
   assert.deepEqual(world.deleted, [])
 })
 
-test('a prune names what 0.2.0 has left with a command that works, and spares what a user has', async (t) => {
+test('one command deletes what a prune has kept, and spares what is in use or a user has', async (t) => {
   const world = await createWorld(t)
-  await world.move('db', 'b', false)
+  await world.move('db', 'b')
+  world.write(world.tree('b', 'db'), 'file1')
   await world.move('files', 'b')
   world.tree('a', 'files').containers.push('shell')
   world.createTree('c', 'mine')
   world.createTree('c', 'skep-move-0123456789ab-empty')
   world.initialize(world.createTree('c', 'skep-move-0123456789ab-half'))
-  const text = formatPrunedLeftovers((await world.prune()).leftovers ?? [], false).join('\n')
+  const pruned = await world.prune()
   assert.deepEqual(world.deleted, ['c skep-move-0123456789ab-empty'])
-  assert.match(text, /^db +a +7 B +.* ago +old copy, moved to b$/m)
-  const commands = [...text.matchAll(/^ +skep volume rm (\S+) --node (\S+)$/gm)]
-  assert.equal(commands.length, 2)
-  for (const [, name = '', node = ''] of commands) assert.equal(await world.remove(name, node), 200)
-  assert.deepEqual((await world.prune()).leftovers, [])
+  assert.match(
+    formatPrunedLeftovers(pruned.leftovers ?? [], false).join('\n'),
+    /^db +a +7 B +.* ago +old copy, moved to b$/m,
+  )
+  assert.match(
+    adviseOnKeptLeftovers(pruned, 'a').join('\n'),
+    /2 leftovers.*\n +skep prune --volumes --node a$/,
+  )
+
+  const listDisks = () => nodeIds.map((id) => [...world.disk(id).keys()].join(' '))
+  const before = listDisks()
+  const planned = await world.pruneVolumes(true)
+  assert.deepEqual(listDisks(), before)
+  const { leftovers = [], errors } = await world.pruneVolumes()
+  assert.deepEqual([leftovers.map(({ keptBecause }) => keptBecause), errors], [[undefined, undefined], []])
+  assert.deepEqual(leftovers, planned.leftovers)
+  assert.deepEqual(listDisks(), ['files', 'db files', 'mine'])
+})
+
+test('a prune gives a leftover that the swarm may need a command of its own', async (t) => {
+  const world = await createWorld(t)
+  await world.move('db', 'b')
+  await world.setState('b', 'down')
+  const text = formatPrunedLeftovers((await world.prune()).leftovers ?? [], false).join('\n')
+  const [, name = '', node = ''] = /^ +skep volume rm (\S+) --node (\S+)$/m.exec(text) ?? []
+  assert.deepEqual([await world.remove(name, node), world.disk('a').has('db')], [200, false])
 })
 
 /** Plays one random event of a volume's life. */
@@ -147,7 +186,6 @@ async function playEvent(world: World, backups: Map<string, Map<string, string>>
     wait,
     wait,
     () => world.prune(),
-    () => canMove && world.move(name, nodeId, false),
     () => world.write(live, pickPath(live)),
     () => world.write(live, newId(world.env)),
     () => world.change(live, (files) => files.delete(pickPath(live))),

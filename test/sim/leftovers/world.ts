@@ -1,6 +1,7 @@
 // A swarm whose disks are in memory. The records, the list, the proof, the expiry and the route of `skep prune` are the
 // real ones. `contract/leftovers` checks that real disks behave like these.
 import assert from 'node:assert/strict'
+import { deleteKeptLeftovers } from '../../../src/cli/prune/kept-leftovers.js'
 import { forgetCopies, noteRemoval, useCopy } from '../../../src/manager/data/choices.js'
 import { ensureCopy, listCopies } from '../../../src/manager/data/copies.js'
 import { createLeftoverLoop } from '../../../src/manager/data/leftover-loop.js'
@@ -31,10 +32,9 @@ export const targets = { db: '/var/lib/postgresql/data', files: '/uploads' } as 
 export type Name = keyof typeof targets
 
 export interface Tree {
-  /** Each file's writes. A file that starts with all writes of another has replaced it. */
+  /** Each file's writes. Their number stands for its size and time, so only the content tells some versions apart. */
   files: Map<string, string>
   stamp: string
-  sources: readonly string[]
   marker?: DataFacts['marker']
   changedAtMs: number
   containers: string[]
@@ -119,7 +119,7 @@ export class World {
 
   createTree(nodeId: string, name: string, from: Partial<Tree> = {}): Tree {
     const own = { files: new Map(from.files), stamp: newId(this.env), changedAtMs: this.env.nowMs() }
-    const tree = { sources: [], ...from, ...own, containers: [] }
+    const tree = { ...from, ...own, containers: [] }
     this.disk(nodeId).set(name, tree)
     return tree
   }
@@ -155,13 +155,8 @@ export class World {
     return this.store.update((tx) => tx.tasks.by('service', name).forEach(({ id }) => tx.remove('tasks', id)))
   }
 
-  /** @param isStamped false for a move by 0.2.0. */
-  move(name: Name, to: string, isStamped = true): Promise<void> {
-    const source = this.tree(this.findCurrent(name)?.nodeId ?? '', name)
-    return this.#install(name, to, {
-      ...source,
-      sources: [...source.sources, ...(isStamped ? [source.stamp] : [])],
-    })
+  move(name: Name, to: string): Promise<void> {
+    return this.#install(name, to, this.tree(this.findCurrent(name)?.nodeId ?? '', name))
   }
 
   restore(name: Name, to: string, files: Tree['files']): Promise<void> {
@@ -233,6 +228,17 @@ export class World {
     return reply.json<PruneResult>()
   }
 
+  /** `skep prune --volumes --yes`. */
+  async pruneVolumes(dryRun = false): Promise<PruneResult> {
+    const json = async (_method: string, url: string): Promise<unknown> => {
+      const reply = await this.#api.app.inject({ method: 'DELETE', url })
+      assert.equal(reply.statusCode, 200, reply.body)
+      return reply.json()
+    }
+    const result = await this.prune(dryRun ? '/plan' : '')
+    return deleteKeptLeftovers({ json }, result, { dryRun, yes: true, say: () => undefined })
+  }
+
   /** `skep volume rm`. Returns the status. */
   async remove(name: string, nodeId: string): Promise<number> {
     const url = `/skep/v1/volumes/${name}?node=${nodeId}`
@@ -246,16 +252,14 @@ export class World {
     return { isLocal: true, exists: true, isPlain: true, hasFiles: files.size > 0, ...(marker && { marker }) }
   }
 
-  /** The invariant. It looks at the writes, which no node reports. */
+  /** The invariant: the data in use has each deleted file, with the same writes. */
   #checkDeletion(nodeId: string, name: string, { files }: Tree): void {
     const original = findOriginalName(name) ?? name
     const home = this.findCurrent(original)?.nodeId
     if (home === nodeId && name === original) this.violations.push(`${name} on ${nodeId} was in use`)
     const kept = home === undefined ? undefined : this.disk(home).get(original)?.files
     for (const [path, writes] of files) {
-      const successor = kept?.get(path) ?? ''
-      const isKept = original === 'db' ? successor.startsWith(writes) : successor === writes
-      if (!isKept) this.violations.push(`${name} on ${nodeId} had the only ${path}`)
+      if (kept?.get(path) !== writes) this.violations.push(`${name} on ${nodeId} had the only ${path}`)
     }
   }
 
@@ -281,9 +285,12 @@ export class World {
         if (tree?.marker) tree.marker = { ...tree.marker, oldSinceMs }
         return null
       }),
-      handle(volumeCalls.survey, async ({ name }) => {
-        const { stamp, sources, files } = this.tree(nodeId, name)
-        const survey = { stamp, sources, files: [...files].map((file) => file.join(' ')), isComplete: true }
+      handle(volumeCalls.survey, async ({ name, readsContents }) => {
+        const { stamp, files } = this.tree(nodeId, name)
+        const versions = [...files].map(
+          ([path, writes]) => `${path} ${readsContents ? writes : writes.length}`,
+        )
+        const survey = { stamp, files: versions, isComplete: !files.has('huge') }
         await this.afterSurvey()
         return survey
       }),

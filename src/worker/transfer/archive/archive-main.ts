@@ -36,7 +36,7 @@ try {
   if (command === 'pack') pack(root, stdout)
   else if (command === 'unpack') unpack(stdin, root)
   else if (command === 'survey')
-    writeFully(stdout, Buffer.from(JSON.stringify(surveyTree(root, more[0] === 'database'))))
+    writeFully(stdout, Buffer.from(JSON.stringify(surveyTree(root, more[0] === 'contents'))))
   else if (command === 'nosymfollow') setNoSymfollow(operand, more)
   else await printSizes()
 } catch (error) {

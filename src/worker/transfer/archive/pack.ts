@@ -1,10 +1,9 @@
 // The sending side of a volume move: turns a directory tree into an archive (see format.ts). It runs in a helper
 // process (archive-main.ts), so it can use blocking calls.
-import { createCipheriv } from 'node:crypto'
-import { closeSync, lstatSync, readlinkSync, readSync } from 'node:fs'
+import { createCipheriv, createHash } from 'node:crypto'
+import { closeSync, readlinkSync, readSync } from 'node:fs'
 import { errorText } from '../../../model/errors.js'
 import { ArchiveWriter, blockBytes, type ArchiveRecord, type ArchiveEntry } from './format.js'
-import { addSource, readStamp } from './survey.js'
 import { encodePath, dataRanges, readAttributes } from './syscalls.js'
 import { changedText, openFile, sharedInode, walk, type Visit } from './walk.js'
 
@@ -15,10 +14,9 @@ type Emit = (record: ArchiveRecord, data?: Buffer) => void
 export function pack(root: string, fd: number): void {
   const writer = new ArchiveWriter(fd)
   try {
-    const readChangeTime = () => lstatSync(encodePath(root), { bigint: true }).ctimeNs
-    const [changedAtNs, stamp] = [readChangeTime(), readStamp(root)]
-    const checksum = scan(root, (record, data) => writer.record(record, data), stamp)
-    if (readStamp(root) !== stamp || readChangeTime() !== changedAtNs) throw new Error(changedText)
+    const before = changeTimes(root)
+    const checksum = scan(root, (record, data) => writer.record(record, data))
+    if (changeTimes(root) !== before) throw new Error(changedText)
     writer.record({ type: 'end', checksum })
   } catch (error) {
     writer.record({ type: 'error', message: errorText(error) })
@@ -26,11 +24,15 @@ export function pack(root: string, fd: number): void {
   writer.flush()
 }
 
-/**
- * Reads a whole tree, and returns the checksum of its names, metadata, hard links and contents.
- * @param stamp set by the sender, to name the tree as a source of its copy.
- */
-export function scan(root: string, emit: Emit = () => undefined, stamp?: string): string {
+/** Hashes the inode, change time and size of all files. A different hash means that the tree has changed. */
+function changeTimes(root: string): string {
+  const hash = createHash('sha256')
+  for (const { stats } of walk(root)) hash.update(`${stats.ino} ${stats.ctimeNs} ${stats.size}\n`)
+  return hash.digest('hex')
+}
+
+/** Reads a whole tree, and returns the checksum of its names, metadata, hard links and contents. */
+export function scan(root: string, emit: Emit = () => undefined): string {
   const checksum = new Checksum()
   const linkIds = new Map<string, number>()
   let count = 0
@@ -44,7 +46,6 @@ export function scan(root: string, emit: Emit = () => undefined, stamp?: string)
       continue
     }
     const entry = toEntry(visit)
-    if (visit.depth === 0 && stamp !== undefined) entry.attributes = addSource(entry.attributes, stamp)
     // The checksum omits `linkId`, because the file's other hard links may be outside the tree.
     checksum.add(entry)
     emit(inode === undefined ? entry : { ...entry, linkId: count })
@@ -52,6 +53,15 @@ export function scan(root: string, emit: Emit = () => undefined, stamp?: string)
     if (entry.size > 0) scanContent(visit, checksum, emit)
     count++
   }
+  return checksum.digest()
+}
+
+/** Returns the checksum of one file's metadata and content. Its name and its hard links do not count. */
+export function checksumFile(visit: Visit): string {
+  const checksum = new Checksum()
+  const entry = toEntry({ ...visit, name: '', depth: 0 })
+  checksum.add(entry)
+  if (entry.size > 0) scanContent(visit, checksum, () => undefined)
   return checksum.digest()
 }
 

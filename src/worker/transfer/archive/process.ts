@@ -48,10 +48,10 @@ export async function unpackDirectory(archive: Readable, path: string, signal: A
 /** @throws {SwarmError} if the directory cannot be read. */
 export async function surveyDirectory(
   path: string,
-  isDatabase: boolean,
+  readsContents: boolean,
   signal: AbortSignal,
 ): Promise<Survey> {
-  const { child, failure } = startHelper(['survey', path, isDatabase ? 'database' : 'files'], signal)
+  const { child, failure } = startHelper(['survey', path, readsContents ? 'contents' : 'times'], signal)
   const [output, error] = await Promise.all([text(child.stdout), failure])
   if (error !== undefined) throw error
   return JSON.parse(output) as Survey

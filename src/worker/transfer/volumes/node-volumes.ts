@@ -52,8 +52,8 @@ export class NodeVolumes {
 
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.list, (args) => this.#list(args)),
-    handle(volumeCalls.survey, async ({ name, isDatabase }, { signal }) =>
-      this.#files.survey((await this.#getSource(name)).Mountpoint, isDatabase, signal),
+    handle(volumeCalls.survey, async ({ name, readsContents }, { signal }) =>
+      this.#files.survey((await this.#getSource(name)).Mountpoint, readsContents, signal),
     ),
     handle(volumeCalls.checkSource, ({ name }, { signal }) => this.#checkSource(name, signal)),
     handleStream(volumeCalls.send, async ({ name }, { signal }) => ({
