@@ -205,6 +205,28 @@ export const operationPromises: readonly ProductPromise[] = [
         ],
         noticedBy: { file: 'unit/cli/host-patch-run.test.ts', name: 'patch day' },
       },
+      {
+        name: 'Ctrl+C leaves the server drained',
+        edits: [
+          {
+            file: 'src/cli/host/interruption.ts',
+            text: 'process.on(name, this.#onSignal)',
+            replacement: 'void name',
+          },
+        ],
+        noticedBy: { file: 'unit/cli/host-patch-run.test.ts', name: 'patch day brings the server back' },
+      },
+      {
+        name: 'data moves to the server that is patched next',
+        edits: [
+          {
+            file: 'src/cli/host/patch.ts',
+            text: 'chooseMoves(plan, this.#unpatchedIds)',
+            replacement: 'chooseMoves(plan, new Set())',
+          },
+        ],
+        noticedBy: { file: 'unit/cli/host-patch-run.test.ts', name: 'patch day moves data' },
+      },
     ],
   },
   {

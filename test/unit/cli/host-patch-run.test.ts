@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
+import { Drain } from '../../../src/cli/drain/drain.js'
 import { env } from '../../../src/cli/env.js'
 import { HostPatcher } from '../../../src/cli/host/patch.js'
 import { ConnectionLostError, SshHost } from '../../../src/cli/host/ssh-host.js'
@@ -9,11 +10,24 @@ import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { patchLabel } from '../../../src/model/nodes/patch-label.js'
 import { sshLabel } from '../../../src/model/nodes/ssh-destination.js'
 import type { NodeSpec } from '../../../src/model/spec/index.js'
+import type { DrainPlan } from '../../../src/routes/schema/placement.js'
 import { replyTo } from '../../lib/api/replies.js'
 import { member } from './host-fixture.js'
 
 const durationsMs = { drain: 10_000, reboot: 30_000, start: 20_000 }
 const options = { yes: true, dryRun: false, format: 'text', moveData: false, timeoutMs: 120_000 } as const
+
+/** Each server has a volume that could move to both others. */
+function planDrain(id: string): DrainPlan {
+  const targets = ['id1', 'id2', 'id3']
+    .filter((other) => other !== id)
+    .map((nodeId) => ({ nodeId, hostname: nodeId, replace: false }))
+  return {
+    tasks: [{ taskName: 'db.1.a', outcome: 'move with its data', reason: '', hostnames: [] }],
+    moves: [{ volumes: ['rows'], users: ['db.1'], targets }],
+    obstacles: [],
+  }
+}
 
 const formatFacts = (facts: object) =>
   Object.entries(facts)
@@ -146,10 +160,10 @@ function reply(servers: readonly Server[], url: string, json: NodeSpec): unknown
       servers.map(({ node }) => node),
     )
   if (path.endsWith('/drain/plan')) {
-    // Each server has a small volume that could move. The model has no route that moves it.
-    const tasks = [{ taskName: 'db.1.a', outcome: 'move with its data' }]
-    const moves = [{ volumes: ['rows'], users: ['db.1'], targets: [{ nodeId: 'id2' }] }]
-    return replyTo('POST /skep/v1/nodes/{id}/drain/plan', url.includes('moveData') ? { tasks, moves } : {})
+    return replyTo(
+      'POST /skep/v1/nodes/{id}/drain/plan',
+      url.includes('moveData') ? planDrain(`id${named().number}`) : {},
+    )
   }
   if (path.endsWith('/update')) return named().setSpec(json)
   return replyTo('GET /nodes/{id}', named().node)
@@ -185,7 +199,12 @@ function setUp(t: TestContext) {
   const lines: string[] = []
   for (const method of ['log', 'error'] as const)
     t.mock.method(console, method, (line: string) => lines.push(line))
-  return { servers, events, lines, patch: () => new HostPatcher(manager, options).run() }
+  return {
+    servers,
+    events,
+    lines,
+    patch: (moveData = false) => new HostPatcher(manager, { ...options, moveData }).run(),
+  }
 }
 
 const stepsOf = (name: string) => ['update', 'drain', 'reboot', 'active'].map((step) => `${name} ${step}`)
@@ -195,6 +214,28 @@ test('patch day drains and reboots one server after the other, and ends when all
   await patch()
   assert.deepEqual(events, ['h2', 'h3', 'h1'].flatMap(stepsOf))
   assert.ok(servers.every(({ isServing }) => isServing))
+})
+
+test('patch day moves data only to patched servers, and as its plan says', async (t) => {
+  const { events, lines, patch } = setUp(t)
+  t.mock.method(
+    Drain.prototype,
+    'moveData',
+    async (id: string, choose: (plan: DrainPlan) => DrainPlan['moves']) => {
+      for (const { targets } of choose(planDrain(id)))
+        events.push(`move to ${targets.map(({ nodeId }) => nodeId).join()}`)
+    },
+  )
+  await patch(true)
+  assert.deepEqual(events, [
+    ...stepsOf('h2'),
+    ...stepsOf('h3').toSpliced(1, 0, 'move to id2'),
+    ...stepsOf('h1').toSpliced(1, 0, 'move to id2,id3'),
+  ])
+  assert.match(
+    lines.join('\n'),
+    /h2 is drained:\n.* will wait until[^]*h3 is drained:\n.* while rows moves[^]*h1 is drained:\n.* while rows moves/,
+  )
 })
 
 test('patch day touches no further server while the services of the last one are not back', async (t) => {
