@@ -4,13 +4,10 @@ import { fullName } from './help.js'
 
 /** The read-only commands, by their last word. */
 const readers =
-  /^(audit|completion|config|crashes|doctor|explain|export|file|history|images|logs|ls|port|ps|stats|usage|ui|version)$/
+  /^(audit|completion|config|crashes|doctor|explain|export|file|history|images|logs|ls|port|ps|stats|usage|ui|version|watch)$/
 
 /** The commands whose stdout is a stream: a container's own output, or one event on each line. */
 const streams = ['skep exec', 'skep sim', 'skep witness']
-
-/** These commands still print their JSON by themselves. */
-const pending = ['skep volume move', 'skep volume restore']
 
 /** Whether a command changes nothing, with the options and arguments that it has parsed. */
 export function onlyReads(command: CommandUnknownOpts): boolean {
@@ -24,5 +21,5 @@ export function onlyReads(command: CommandUnknownOpts): boolean {
 
 /** Whether `--format json` makes the command print one document, as `outcome.ts` describes. */
 export function givesOutcome(command: CommandUnknownOpts): boolean {
-  return !onlyReads(command) && ![...streams, ...pending].includes(fullName(command))
+  return !onlyReads(command) && !streams.includes(fullName(command))
 }

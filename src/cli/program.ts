@@ -32,6 +32,7 @@ const loaders = new Map<string, (features: readonly CliFeature[]) => Promise<Com
   ['logs', async () => (await import('./logs/command.js')).logsCommand],
   ['ls', async () => (await import('./project/ls.js')).lsCommand],
   ['migrate', async () => (await import('./migrate/command.js')).migrateCommand],
+  ['operation', async () => (await import('./operations/command.js')).operationCommand],
   ['port', async () => (await import('./ps/views.js')).portCommand],
   ['prune', async () => (await import('./prune/command.js')).pruneCommand],
   ['ps', async () => (await import('./ps/command.js')).psCommand],
@@ -74,7 +75,7 @@ const helpGroups = Object.entries({
   ],
   'As in Compose:': ['up', 'pull', 'build', 'config', 'ls', 'version'],
   'Stop, start and remove them:': ['restart', 'stop', 'start', 'scale', 'kill', 'rm', 'down'],
-  'Keep data:': ['volume', 'backup', 'swarm'],
+  'Keep data:': ['volume', 'backup', 'operation', 'swarm'],
   'Watch, and find faults:': [
     'ui',
     'usage',

@@ -16,7 +16,7 @@ type Method = EngineRequest['method']
 const errorContinuation = '\n  | '
 
 /** The daemon has no route for the request. */
-export class UnknownRouteError extends Error {
+class UnknownRouteError extends Error {
   readonly code = 'Unimplemented'
 }
 

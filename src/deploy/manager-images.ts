@@ -1,6 +1,5 @@
 import { posix } from 'node:path'
 import { readAll } from '../client/connection.js'
-import { orIfOlder } from './older-swarm.js'
 import { errorText } from '../model/errors.js'
 import { imageQuery, transferImage } from '../worker/engine/api.js'
 import { readLines } from '../client/multiplexed.js'
@@ -137,8 +136,8 @@ export class ManagerImages {
     const { Id = name, Descriptor } = (await this.find(name)) ?? {}
     const known = Descriptor ? await this.#readConfigDigest(Id) : Id
     const query = { digest: known }
-    const upload = await orIfOlder(to, call(to, 'GET /skep/v1/stacks/{id}/images', { id: stack, query }))
-    if (upload?.isUploaded) return known
+    const upload = await call(to, 'GET /skep/v1/stacks/{id}/images', { id: stack, query })
+    if (upload.isUploaded) return known
 
     const saved = await this.#api.open('GET', `/images/${Id}/get`)
     const request = { upload: saved.body, headers: { 'Content-Type': 'application/x-tar' } }

@@ -6,6 +6,7 @@ import type { NodeSpec } from '../model/spec/index.js'
 import { markVolumesUnconfirmed } from './policy/cluster-volumes.js'
 import { markDataUnconfirmed } from './data/locate.js'
 import type { Store, Tx } from '../store/store.js'
+import { endRestoredOperations } from './operations/operations.js'
 import type { ManagerPart } from './part.js'
 
 /** The initial state that the first leader writes to a new cluster. */
@@ -40,6 +41,7 @@ export async function completeRecovery(
     markVolumesUnconfirmed(tx, isFromBackup)
     if (!isFromBackup) return
     markDataUnconfirmed(tx)
+    endRestoredOperations(tx)
     // The original swarm may still run, so the restored one makes no backups until `skep backup take-over`.
     for (const { id, backupTarget } of tx.clusters.list())
       if (backupTarget !== undefined) tx.update('clusters', id, { awaitsTakeOver: true })

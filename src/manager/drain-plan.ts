@@ -40,6 +40,7 @@ import { TaskState } from '../model/tasks/task-state.js'
 import { findCopy, findReplicaService, getCopyHostname, listTasksUsing } from './data/copies.js'
 import { slotKey } from '../store/index-keys.js'
 import { findActiveMove } from './data/moves.js'
+import { listRunningOperations } from './operations/operations.js'
 import type { ManagerPart } from './part.js'
 import { isActivePassive } from '../model/services/active-passive.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
@@ -230,7 +231,9 @@ export class DrainPlanner {
    */
   #listCandidates(copy: LocalVolume): readonly Node[] {
     const view = this.#view
-    const takesTasks = (node: Node) => node.id !== this.#node.id && !node.witness && acceptsTasks(node)
+    // A node that is being drained stays active until its own data has left.
+    const leavingIds = [this.#node.id, ...listRunningOperations(view).map(({ drain }) => drain?.nodeId)]
+    const takesTasks = (node: Node) => !leavingIds.includes(node.id) && !node.witness && acceptsTasks(node)
     const users = listTasksUsing(view, copy, this.#node.id)
     const networks = new Set(users.map((task) => findSharedNetworkId(view, task)))
     networks.delete(undefined)

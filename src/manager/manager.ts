@@ -60,6 +60,9 @@ import type { WhyUnreachable } from './policy/reachable-manager.js'
 import { createRetiredFilesLoop } from './retired-files-loop.js'
 import { createVersionLoop } from './version-loop.js'
 import { createWitnessLoop } from './witness-loop.js'
+import { listOperationKinds } from './operation-kinds.js'
+import { createKeyRotationLoop } from './key-rotation-loop.js'
+import { createOperationLoop } from './operations/operation-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
 export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow'>
@@ -170,6 +173,7 @@ export class Manager implements ManagerContext {
     this.getCallee = options.getCallee
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
+    const operationKinds = listOperationKinds(this.parts)
     this.controlFor = (findLocalNetwork, caller) => {
       const context = {
         findLocalNetwork,
@@ -179,6 +183,7 @@ export class Manager implements ManagerContext {
         requireSecretDriver: (name: string) => requireDriver(this, name),
         web: options.web,
         parts: this.parts,
+        operationKinds,
       }
       const control = caller
         ? authorizingControl(env, store, context, caller)
@@ -456,6 +461,8 @@ export class Manager implements ManagerContext {
         fetchFiles: parts.find((part) => part.fetchFiles)?.fetchFiles,
         admitRestore: (tx, move) => parts.forEach((part) => part.admitRestore?.(tx, move)),
       }),
+      createOperationLoop(this, listOperationKinds(parts)),
+      createKeyRotationLoop(this),
       createDataLocateLoop(createDataInspector(env, getCallee)),
       createDataReleaseLoop(createDataInspector(env, getCallee)),
       createIdleDataLoop(createDataInspector(env, getCallee)),

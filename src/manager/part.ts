@@ -1,12 +1,11 @@
-// The interface between a manager and Skep's optional features, such as backups and the reverse proxy. The core never
+// The interface between a manager and Skep's features, such as backups and the reverse proxy. The core never
 // imports a feature. Instead, each feature provides a `ManagerPart` with hooks that the core calls.
 
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
-import type { BackupSet } from '../model/backups/backup-sets.js'
-import type { Node, StackCopyTerms, Task, VolumeMove } from '../model/objects.js'
+import type { Node, StackCopyTerms, Task } from '../model/objects.js'
 import type { Traffic } from '../model/services/sites.js'
 import type { ServiceSpec, Spec } from '../model/spec/index.js'
 import type { Store, Tx, View } from '../store/store.js'
@@ -20,17 +19,20 @@ import type { SiteSource } from './dispatcher/session.js'
 import type { ChangeFeed } from './events/change-feed.js'
 import type { LoopFactory } from './loop/loop.js'
 import type { ManagerMembers } from './members/manager-members.js'
+import type { OperationKind } from './operations/kind.js'
 import type { ProblemPart } from './problems/problem.js'
 import type { FetchFiles } from './transfer/volumes/move-step.js'
 import type { TryKey } from '../env/error-boundary.js'
 
 /**
  * The hooks that a feature adds to a manager. Only one feature may provide each of `readTraffic`, `siteSource`,
- * `fetchFiles`, `findBackupSet` and `watchLeader`.
+ * `fetchFiles` and `watchLeader`.
  */
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
+  /** The kinds of operations that the feature runs. */
+  readonly operationKinds?: readonly OperationKind<ManagerContext>[]
   /** Runs after a restore of the swarm or a forced new cluster, before any loop acts on a state that may be old. */
   afterRecovery?(tx: Tx): void
   /** An extra check that helps decide whether a stack's deployment has worked. */
@@ -65,21 +67,6 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   readonly siteSource?: (view: View, tryKey: TryKey) => SiteSource
   /** Downloads the files of a restore from the backups. */
   readonly fetchFiles?: FetchFiles
-  /**
-   * Runs at the start of the transaction that gives restored files to their replicas.
-   * @throws {SwarmError} FailedPrecondition to fail the restore. The node then puts the earlier files back.
-   */
-  admitRestore?(tx: Tx, move: VolumeMove): void
-  /**
-   * Chooses the newest backups of a stack that belong together.
-   * @param untilMs Infinity if the user has named no time.
-   * @throws {SwarmError} if the swarm has no target, or cannot read it.
-   */
-  readonly findBackupSet?: (
-    manager: Pick<ManagerContext, 'env' | 'view' | 'nodeId' | 'getCallee'>,
-    stack: string,
-    untilMs: number,
-  ) => Promise<BackupSet>
   /** Watches whether the swarm has a leader, so that users can be notified if it has none. */
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
 }
@@ -111,6 +98,8 @@ export interface ManagerContext {
   readonly web: Web
   readonly store: Store
   readonly view: View
+  /** skepd's own writes, without checks of access or audit records. */
+  readonly control: Control
   readonly changes: ChangeFeed
   readonly nodeId: string
   readonly getCallee: CalleeOf

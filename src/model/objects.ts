@@ -7,6 +7,7 @@
  */
 export * from './objects/backup.js'
 export * from './objects/drill.js'
+export * from './objects/operation.js'
 export type * from './objects/certificate.js'
 export type * from './objects/cluster.js'
 export type * from './objects/cluster-volume.js'

@@ -42,6 +42,7 @@ import { archiveType, bytesType } from './schema/operation.js'
 import { serve } from './serve.js'
 import { registerProgressRoutes } from './progress/index.js'
 import { registerStackRemovalRoute } from './stack-removal.js'
+import { registerOperationRoutes } from './long-operations.js'
 
 /** Bodies of this size or more take milliseconds to decode, so we yield to the event loop before handling them. */
 const longBodyBytes = 64 * 1024
@@ -113,6 +114,7 @@ export function registerDockerRoutes(app: FastifyInstance, context: RouteContext
   registerVolumeRoutes(app, context)
   registerPlacementRoutes(app, context)
   registerLocalVolumeRoutes(app, context)
+  registerOperationRoutes(app, context)
   registerStackRoutes(app, context)
   registerVariableRoute(app)
   registerStackRemovalRoute(app, context)

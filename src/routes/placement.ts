@@ -1,15 +1,25 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
-import { taskName } from '../model/objects.js'
+import { nodeArgument } from '../manager/policy/node-argument.js'
+import { wrongState } from '../model/errors.js'
+import { explainStrandedTasks } from '../model/nodes/drain.js'
+import { taskName, type Node } from '../model/objects.js'
 import { taskStateName } from '../model/tasks/task-state.js'
+import type { CalleeOf } from '../wire/rpc/index.js'
+import type { CallerManager } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { drainPlanOperation, placementOperations as operations } from './schema/placement.js'
+import { drainOperation, drainPlanOperation, placementOperations as operations } from './schema/placement.js'
 import { serve, serveWithPlan } from './serve.js'
 
 /** Skep's own routes that explain and rebalance task placement. They work on any manager. */
 export function registerPlacementRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, closing } = context
+
+  async function createPlanner(manager: CallerManager, node: Node, getCallee?: CalleeOf) {
+    const { DrainPlanner } = await import('../manager/drain-plan.js')
+    return new DrainPlanner(env, manager, node, closing, getCallee)
+  }
 
   serve(app, operations.explain, async ({ access, params }, reply) => {
     const { view, wholeView, clock } = await access.manager()
@@ -32,17 +42,25 @@ export function registerPlacementRoutes(app: FastifyInstance, context: RouteCont
     })
   })
   serve(app, drainPlanOperation, async ({ access, params, query }, reply) => {
+    const manager = await access.manager()
     const getCallee = query.askNodes ? (id: string) => context.backend.swarm.getCallee(id) : undefined
-    const { view, clock, parts } = await access.manager()
-    const { DrainPlanner } = await import('../manager/drain-plan.js')
-    const planner = new DrainPlanner(
-      env,
-      { view, clock, parts },
-      findNode(view, params.id),
-      closing,
-      getCallee,
-    )
+    const planner = await createPlanner(manager, findNode(manager.view, params.id), getCallee)
     return sendJson(reply, await planner.plan(query.moveData))
+  })
+  serve(app, drainOperation, async ({ access, params, query: { moveData } }, reply) => {
+    const manager = await access.manager()
+    const node = findNode(manager.view, params.id)
+    if (node.spec.Availability !== 'drain') {
+      const { tasks } = await (await createPlanner(manager, node)).plan(moveData)
+      const refusal = explainStrandedTasks(nodeArgument(manager.view, node), tasks)
+      if (refusal !== undefined) throw wrongState(refusal)
+    }
+    const { id } = await manager.control.drainNode({
+      id: node.id,
+      movesData: moveData,
+      author: access.caller.name,
+    })
+    return sendJson(reply, { operationId: id })
   })
   serveWithPlan(
     app,

@@ -98,6 +98,7 @@ const indexes = {
     ),
   },
   volumeMoves: {},
+  operations: {},
   backups: {},
   drills: {},
   standbyPairs: {},

@@ -108,9 +108,14 @@ function wrongImports(from: readonly string[], isWrong: (file: string, target: s
 
 const featureOf = (path: string) => /^(?:src|test\/unit)\/features\/(\w+)\//.exec(path)?.[1]
 
-test('only the list of features imports a feature from outside', () => {
+/** The features that a feature builds on. */
+const foundations = new Map([['team', 'backups']])
+const mayImport = (file: string, target: string) =>
+  [undefined, featureOf(file), foundations.get(featureOf(file) ?? '')].includes(featureOf(target))
+
+test('the core imports no feature, and a feature only those that it builds on', () => {
   const isWrong = (file: string, target: string) =>
-    ![undefined, featureOf(file)].includes(featureOf(target)) && file !== 'src/features/index.ts'
+    !mayImport(file, target) && file !== 'src/features/index.ts'
   assert.deepEqual(wrongImports(files, isWrong), [])
 })
 

@@ -1,7 +1,6 @@
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import { expandStoredVariables } from '../../compose/stored-variables.js'
 import type { StoredVariable } from '../../model/stacks/variables.js'
-import { orIfOlder } from '../../deploy/older-swarm.js'
 import type { StackCopyTerms } from '../../model/objects.js'
 import { call, type Api } from '../../routes/call.js'
 
@@ -9,8 +8,7 @@ import { call, type Api } from '../../routes/call.js'
 export async function fetchVariables(api: DaemonClient, id: string) {
   const exact: Api = { json: (...request) => api.exactJson(...request) }
   // A deployer does not see a copy before its first deployment.
-  const request = tolerating([404], call(exact, 'GET /skep/v1/stacks/{id}/variables', { id }))
-  const response = await orIfOlder(api, request)
+  const response = await tolerating([404], call(exact, 'GET /skep/v1/stacks/{id}/variables', { id }))
   return response?.variables ?? []
 }
 

@@ -183,13 +183,19 @@ A second run continues. Even a dry run updates apt's lists. Exits with 1 if some
 and removes it. A worker takes a manager's place if that gives the swarm three. If your Docker context names the host, it
 gets another manager. NODE is a name, an address or USER@HOST.
 
-If some data cannot move, the node stays. The command deletes no volume. A second run continues.`,
+If some data cannot move, the node stays. The command deletes no volume. A second run continues.
+
+With --lost, it restores each stack's data from the backups instead, and then removes the node. It exits with 1 if a
+service still lacks data, or does not run on it.`,
     )
     .argument('<NODE>')
-    .action(async (name) => {
+    .option('--lost', 'The host is gone for good: restore its data on other nodes', false)
+    .option('--replace', 'With --lost, restore data even if another node still has files of it', false)
+    .action(async (name, { lost, replace }) => {
+      if (replace && !lost) throw new Error('--replace needs --lost')
       const options = hostCommand.opts()
       if (options.package !== undefined) throw new Error('"rm" installs nothing: leave out --package')
-      await removeHost(connect(), name, getTarget().context, options)
+      await removeHost(connect(), name, getTarget().context, { ...options, lost, replace })
     })
 
   return hostCommand

@@ -12,9 +12,8 @@ import type { BackupTarget } from '../../model/objects.js'
 import { call } from '../../routes/call.js'
 import { formatStatus } from '../status/text.js'
 import { formatTable } from '../table.js'
-import { followMove } from '../volume/move.js'
 import { followRecoveries } from '../volume/recovery.js'
-import { restoreLostData } from '../volume/restore-lost.js'
+import { followLostRestore } from '../volume/restore-lost.js'
 import { sshLabel } from '../../model/nodes/ssh-destination.js'
 import { pinImage } from '../deploy/pin-image.js'
 import { fetchNodeId, saveContext } from './context.js'
@@ -93,10 +92,8 @@ export async function replaceLostNodes(
  * read-only until now. @returns whether all has worked.
  */
 export async function restoreApplications(api: DaemonClient): Promise<boolean> {
-  const { isComplete } = await restoreLostData(api, async (json) => {
-    const move = await call(api, 'POST /skep/v1/backups/restore-volumes', { json })
-    return followMove(api, move, 'text')
-  })
+  const { operationId } = await call(api, 'POST /skep/v1/backups/restore-lost', { json: {} })
+  const { operation } = await followLostRestore(api, operationId)
   const { backups } = await call(api, 'GET /skep/v1/backups')
   if (backups.some(({ lost, saved }) => lost.some((name) => saved.includes(name)))) {
     console.error(
@@ -110,11 +107,15 @@ export async function restoreApplications(api: DaemonClient): Promise<boolean> {
     const step = move?.recovery?.step
     if (move?.state === 'done' && (step === 'starting' || step === 'deferred')) moveIds.push(move.id)
   }
-  const works = (await followRecoveries(api, moveIds, 'text')) === 0
+  const works = (await followRecoveries(api, moveIds)) === 0
   // Resume the backups even if an application has not recovered, so that the others are not left without backups.
   await call(api, 'POST /skep/v1/backups/take-over')
   console.log('This swarm makes the backups from now on.')
-  return works && (await followRecoveries(api, moveIds, 'json')) === 0 && isComplete
+  return (
+    works &&
+    (await followRecoveries(api, moveIds, { namesRestarts: false })) === 0 &&
+    operation.state === 'done'
+  )
 }
 
 /**

@@ -1,6 +1,7 @@
 // Plans `skep host rm`: the order in which to drain a node, promote a replacement manager, demote the node and remove
 // it. It does no I/O. `remove.ts` runs the steps.
 import { argv, quoteCommand } from '../../model/text/shell.js'
+import type { LostRestorePlan } from '../../routes/schema/backups.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import { moveText } from '../drain/drain.js'
 import type { ShortPath } from '../names/index.js'
@@ -20,7 +21,7 @@ import type { HostPlan, SshStep } from './plan.js'
 
 export interface RemoveStep extends SshStep {
   /** `switch` points this command, and the Docker context if necessary, at another manager. */
-  readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove'
+  readonly kind: 'drain' | 'promote' | 'switch' | 'demote' | 'leave' | 'remove' | 'restore'
   readonly nodeId: string
 }
 
@@ -30,6 +31,8 @@ export interface RemoveInput {
   /** The facts of the node's host, or the reason why there are none. */
   readonly host: HostInventory | string
   readonly drain: DrainPlan
+  /** Set for `--lost`. */
+  readonly lost?: LostRestorePlan | undefined
   readonly short: ShortPath
   /** Whether the swarm has `skep.witness`. */
   readonly hasBucketWitness: boolean
@@ -59,7 +62,7 @@ export function findNode(nodes: readonly NodeInventory[], name: string): NodeInv
 
 /** Decides what `skep host rm` does. It removes the node object last, so that a second run can still find the node. */
 export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
-  const { node, nodes, host, drain, short, managerId, context, hasBucketWitness } = input
+  const { node, nodes, host, drain, lost, short, managerId, context, hasBucketWitness } = input
   const { hostname } = node
   const others = nodes.filter(({ id }) => id !== node.id)
   const voters = others.filter(isVoter)
@@ -85,7 +88,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   const steps = [
     // Promote before the drain: if the swarm refuses every successor, the only manager must keep its tasks.
     isOnlyManager && promotions,
-    step('drain', `move the tasks and the data off ${hostname}`),
+    !lost && step('drain', `move the tasks and the data off ${hostname}`),
     // If the node is a dead manager, promote only after its demotion, because adding a member first would raise the
     // quorum.
     !isOnlyManager && node.isUp && promotions,
@@ -99,8 +102,10 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       ),
     (isManager(node) || node.managerAddr !== undefined) && step('demote', 'become a worker'),
     !isOnlyManager && !node.isUp && promotions,
-    isMember && step('leave', 'leave the swarm'),
-    step('remove', `remove the node ${hostname}`),
+    isMember && !lost && step('leave', 'leave the swarm'),
+    lost
+      ? step('restore', `restore the data of ${hostname} on other nodes, and remove the node`)
+      : step('remove', `remove the node ${hostname}`),
   ]
 
   const obstacles = [
@@ -111,6 +116,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       : successor === undefined &&
         `${hostname} is the only manager. Run 'docker node promote NODE' for another node first`,
     node.isUp &&
+      !lost &&
       node.role !== 'witness' &&
       !isMember &&
       !hasLeft &&
@@ -118,8 +124,16 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
     drain.obstacles.map(
       ({ name, users, reason }) => `cannot move ${short(name)} of ${users.join(', ')}: ${reason}`,
     ),
-    !node.isUp && (drain.removalRefusal ?? false),
-    drain.tasks
+    lost !== undefined &&
+      node.isUp &&
+      `${hostname} still responds, so its data is newer than the backups. Leave out --lost. If you have just switched it off, wait until 'docker node ls' shows it as down`,
+    lost !== undefined &&
+      !node.isUp &&
+      isMember &&
+      `${hostname} still responds to ssh. Repair it, or switch it off`,
+    node.isUp || lost ? false : describeDataRefusal(drain, describeNode(nodes, node.id)),
+    // The tasks of a lost node have already left it, or wait.
+    (lost ? [] : drain.tasks)
       .filter(({ outcome }) => outcome === 'be stranded')
       .map(
         ({ taskName, reason }) =>
@@ -132,7 +146,8 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       [...drain.moves.map((move) => moveText(move, short)), 'A service is down while its data moves.'].join(
         '\n',
       ),
-    drain.tasks
+    lost ? describeRestores(hostname, lost, short) : [],
+    (lost ? [] : drain.tasks)
       .filter(({ outcome }) => outcome === 'wait' || outcome === 'move without its data')
       .map(({ taskName, outcome, reason }) => `WARNING: ${taskName} will ${outcome}: ${reason}`),
     !isMember &&
@@ -145,4 +160,30 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   ]
   const present = <T>(items: readonly (T | false)[]) => items.filter((item): item is T => item !== false)
   return { steps: present(steps.flat()), notes: present(notes.flat()), obstacles: present(obstacles.flat()) }
+}
+
+function describeDataRefusal({ removalRefusal }: DrainPlan, name: string): string | false {
+  if (removalRefusal === undefined) return false
+  return `${removalRefusal}. To restore it from the backups, run ${quoteCommand(argv('skep host rm --lost', name))}`
+}
+
+function describeRestores(hostname: string, plan: LostRestorePlan, short: ShortPath): string[] {
+  const { restores, unsaved, refusals, warnings } = plan
+  const restored = restores.map(
+    ({ replica, volumes, restoredFrom }) =>
+      `${replica} gets ${volumes.map(short).join(', ')} from the backup of ${restoredFrom}.`,
+  )
+  const risks = [
+    ...restores.flatMap((restore) => restore.warnings),
+    ...warnings,
+    ...unsaved.map(
+      ({ replica, volume }) =>
+        `${short(volume)} has no backup, so ${replica} will wait until you run ${quoteCommand(argv('skep volume forget', volume))}`,
+    ),
+    ...refusals.map((refusal) => `${hostname} will stay in the swarm, because of ${refusal}`),
+  ]
+  return [
+    [`Switch ${hostname} off first, in case it has only lost its network.`, ...restored].join('\n'),
+    ...risks.map((risk) => `WARNING: ${risk}`),
+  ]
 }

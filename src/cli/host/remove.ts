@@ -3,6 +3,8 @@ import { hasCode } from '../../model/errors.js'
 import { call } from '../../routes/call.js'
 import { Drain } from '../drain/drain.js'
 import { shortPaths } from '../names/index.js'
+import { followRecoveries } from '../volume/recovery.js'
+import { askToRerun, followLostRestore } from '../volume/restore-lost.js'
 import { formatContextUrl, examineContext, fetchNodeId, saveContext } from './context.js'
 import { examineHost, examineNodeHost } from './facts.js'
 import { joinGroups } from './install.js'
@@ -16,6 +18,7 @@ import {
   describeSshRemedy,
   pollUntilReady,
   tryPromotion,
+  type NodeInventory,
 } from './swarm.js'
 
 /**
@@ -27,7 +30,7 @@ export async function removeHost(
   manager: DaemonClient,
   name: string,
   contextName: string | undefined,
-  options: PlanOptions,
+  options: PlanOptions & { readonly lost: boolean; readonly replace: boolean },
 ): Promise<void> {
   const { nodes, hasBucketWitness } = await examineSwarm(manager)
   const found = findNode(nodes, name)
@@ -36,8 +39,13 @@ export async function removeHost(
   let api = manager
   let context = await examineContext(contextName)
   const short = await shortPaths(api)
+  // Its data counts as lost only once the node is down.
+  if (options.lost) await awaitNodeState(api, node, ['ready', 'down'])
+  const json = { removeNode: id, replace: options.replace }
+  const lost = options.lost ? await call(api, 'POST /skep/v1/backups/restore-lost/plan', { json }) : undefined
   const plan = planRemove({
     short,
+    lost,
     node,
     nodes,
     context,
@@ -51,6 +59,7 @@ export async function removeHost(
   })
   if (!(await approve(plan, options))) return
   const print = getPrinter(options)
+  const rerunsJobs = process.stdin.isTTY && !options.yes && (await askToRerun(lost?.restores ?? []))
 
   const actions: Record<Exclude<RemoveStep['kind'], 'promote'>, (step: RemoveStep) => Promise<unknown>> = {
     async drain() {
@@ -85,13 +94,25 @@ export async function removeHost(
         if (!hasCode(error, 'Unavailable') || (await fetchNodeId(host)) !== '') throw error
       })
     },
+    async restore() {
+      if (context !== undefined) await saveContext(context, api)
+      const request = { json: { ...json, rerunsJobs } }
+      const { operationId } = await call(api, 'POST /skep/v1/backups/restore-lost', request)
+      const { operation, moveIds } = await followLostRestore(api, operationId)
+      if (operation.state !== 'done')
+        throw new Error(`${hostname} stays in the swarm. Remove the cause, and run this command again`)
+      if ((await followRecoveries(api, moveIds)) !== 0) process.exitCode = 1
+      const lacking =
+        lost?.unsaved.map(({ replica, volume }) => `${replica} still lacks ${short(volume)}`) ?? []
+      if (lacking.length > 0)
+        throw new Error(
+          `${hostname} is removed, but ${lacking.join(', and ')}, which has no backup: see 'skep status'`,
+        )
+    },
     async remove() {
       if (context !== undefined) await saveContext(context, api)
       // Wait for the managers to notice that the node has left, because force would also give up its data.
-      await pollUntilReady(async () => {
-        const { State } = (await call(api, 'GET /nodes/{id}', { id })).Status
-        return State === 'ready' || State === 'disconnected' ? `${hostname} is still ${State}` : undefined
-      })
+      await awaitNodeState(api, node, ['down', 'unknown'])
       await call(api, 'DELETE /nodes/{id}', { id })
     },
   }
@@ -108,4 +129,15 @@ export async function removeHost(
     return removeHost(api, name, contextName, options)
   }
   print(`${hostname} is no longer in the swarm.`)
+}
+
+function awaitNodeState(
+  api: DaemonClient,
+  { id, hostname }: NodeInventory,
+  states: readonly string[],
+): Promise<void> {
+  return pollUntilReady(async () => {
+    const { State } = (await call(api, 'GET /nodes/{id}', { id })).Status
+    return states.includes(State) ? undefined : `${hostname} is still ${State}`
+  })
 }

@@ -3,6 +3,7 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import type { RotationStep } from '../../model/cluster/key-rotation.js'
+import { keyRotationId } from '../../model/operations/operations.js'
 import { call } from '../../routes/call.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { confirm } from '../ask.js'
@@ -10,7 +11,7 @@ import { defaultTimeout } from '../deploy/apply.js'
 import { awaitDaemon, startDeadline } from '../deploy/timeout.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { ensureKeyFile, readKeyFile } from '../key-file.js'
-import { statusLine } from '../progress-view.js'
+import { progressLine, watchOperation } from '../operations/watch.js'
 import { timeText } from '../times.js'
 import { listKeyOwners, listText, planText, listRefusals, formatResult } from './text.js'
 import { connect } from '../target.js'
@@ -64,15 +65,15 @@ interface RotateOptions {
 }
 
 /**
- * Starts a rotation or continues the unfinished one, and drives it to the end. The swarm reports the next step and what
- * it still waits for, and this function requests each step once nothing blocks it.
+ * Starts a rotation or continues the unfinished one. The leader takes most steps, and waits for this function to take
+ * those that show or need a key.
  * @returns the last state, which still has a `nextStep` if the command has timed out.
  */
 async function rotate(client: DaemonClient, options: RotateOptions): Promise<KeyList> {
   const timeoutMs = parseDurationMs(options.timeout)
   await awaitDaemon(client, timeoutMs)
   const isText = options.format === 'text'
-  const show = isText ? statusLine(process.stdout) : () => undefined
+  const show = progressLine()
   const first = await call(client, 'GET /skep/v1/keys')
   const running = options.restart || first.rotation?.nextStep === undefined ? undefined : first.rotation
   const needsBackupKey = listKeyOwners(first, 'backup key') !== undefined && running?.nextStep !== 'finish'
@@ -93,19 +94,25 @@ async function rotate(client: DaemonClient, options: RotateOptions): Promise<Key
 
   const timeout = startDeadline(timeoutMs)
   const soon = () => ({ signal: AbortSignal.timeout(readTimeoutMs) })
-  for (;;) {
-    const list = await timeout.ask(() => call(client, 'GET /skep/v1/keys', soon()))
-    const { nextStep, waitsFor = [] } = list.rotation ?? {}
-    show(waitsFor.length === 0 || timeout.isOver ? '' : `Waiting for ${waitsFor.join('; ')}`)
-    if (nextStep === undefined || (waitsFor.length > 0 && timeout.isOver)) return list
-    if (waitsFor.length > 0) await timeout.pause()
-    else {
-      await timeout.ask(() => send(nextStep))
-      // Print the new unlock key at once, because a manager that restarts from now on needs it.
-      if (nextStep === 'swarm' && isText && listKeyOwners(list, 'unlock key') !== undefined) {
-        const { UnlockKey } = await timeout.ask(() => call(client, 'GET /swarm/unlockkey', soon()))
-        console.log(`The new unlock key is ${UnlockKey}`)
-      }
+  const readKeys = () => timeout.ask(() => call(client, 'GET /skep/v1/keys', soon()))
+  const needsUser = async () => {
+    const operation = await watchOperation(
+      client,
+      keyRotationId,
+      show,
+      ({ step }) => step === 'waiting' || timeout.isOver,
+    )
+    return operation?.step === 'waiting'
+  }
+  while (await needsUser()) {
+    const { nextStep } = (await readKeys()).rotation ?? {}
+    if (nextStep === undefined) break
+    await timeout.ask(() => send(nextStep))
+    // Print the new unlock key at once, because a manager that restarts from now on needs it.
+    if (nextStep === 'swarm' && isText) {
+      const { UnlockKey } = await timeout.ask(() => call(client, 'GET /swarm/unlockkey', soon()))
+      console.log(`The new unlock key is ${UnlockKey}`)
     }
   }
+  return readKeys()
 }

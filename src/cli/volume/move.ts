@@ -3,22 +3,16 @@ import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { findData, mustKnowNodes, shortPaths } from '../names/index.js'
-import { formatOutcome, formatProgress } from './text.js'
-import { statusLine } from '../progress-view.js'
-import { startDeadline, OutOfTime } from '../deploy/timeout.js'
-import { env, pause } from '../env.js'
+import { formatOutcome } from './text.js'
+import { progressLine, readWithRetries, watchOperation, type Show } from '../operations/watch.js'
+import { setOutcome } from '../outcome.js'
 import { connect } from '../target.js'
-
-/** The pause between polls is a tenth of the move's time so far, so that many small moves do not each lose a long one. */
-const getPollMs = (elapsedMs: number) => Math.min(Math.max(elapsedMs / 10, 50), 200)
-const startTimeoutMs = 60_000
 
 interface MoveOptions {
   readonly from: string
   readonly replace: boolean
   readonly detach: boolean
   readonly cancel: boolean
-  readonly format: 'text' | 'json'
 }
 
 /**
@@ -26,20 +20,30 @@ interface MoveOptions {
  * @returns the exit code.
  */
 export async function move(wanted: string, to: string, options: MoveOptions): Promise<number> {
-  const { from, replace, detach, format } = options
+  const { from, replace, detach } = options
   const client = connect()
-  if (options.cancel) return cancel(client, wanted, format)
+  if (options.cancel) return cancel(client, wanted)
   const [names = []] = await findData(client, [wanted])
   await mustKnowNodes(client, to, from)
   const left = new Set(names.length > 1 || from === '' ? await excludeAlreadyMoved(client, to, names) : names)
   if (left.size === 0) console.error(`All data of ${wanted} is already on ${to}.`)
+  const moves: VolumeMoveResponse[] = []
+  setMovesAsOutcome(moves)
   for (const name of left) {
     const query = { volume: name, to, from, replace }
     const started = await call(client, 'POST /skep/v1/volume-moves', { query })
+    setMovesAsOutcome([...moves, started])
     for (const companion of started.volumes) left.delete(companion)
-    if ((await followMove(client, started, format, !detach)) !== 0) return 1
+    if (detach) console.log(formatOutcome(started, await shortPaths(client)))
+    moves.push(...(detach ? [started] : await followMoves(client, [started])))
+    setMovesAsOutcome(moves)
+    if (!detach && moves.some(hasFailed)) return 1
   }
   return 0
+}
+
+function setMovesAsOutcome(moves: readonly VolumeMoveResponse[]): void {
+  setOutcome(moves.length === 1 ? moves[0] : { moves })
 }
 
 /**
@@ -59,11 +63,15 @@ async function excludeAlreadyMoved(client: DaemonClient, node: string, names: re
   return copies.length === 0 ? names : open.map(({ name }) => name)
 }
 
-async function cancel(client: DaemonClient, wanted: string, format: MoveOptions['format']): Promise<number> {
+async function cancel(client: DaemonClient, wanted: string): Promise<number> {
+  const moves: VolumeMoveResponse[] = []
   const cancelOne = async (id: string) => {
     const response = await tolerating([404], call(client, 'POST /skep/v1/volume-moves/{id}/cancel', { id }))
-    if (response !== undefined) await followMove(client, response, format, false)
-    return response !== undefined
+    if (response === undefined) return false
+    moves.push(response)
+    setMovesAsOutcome(moves)
+    console.log(formatOutcome(response, await shortPaths(client)))
+    return true
   }
   // First let the swarm resolve the name. It may be a move's ID, or the new volume that a restore fills, and `findData`
   // knows neither.
@@ -73,61 +81,41 @@ async function cancel(client: DaemonClient, wanted: string, format: MoveOptions[
   throw new Error(`no move of ${wanted} is in progress`)
 }
 
-/** Prints the progress and the outcome of a move or restore. @returns the exit code. */
-export async function followMove(
+/** Prints the progress and the outcomes of moves or restores that run at the same time. @returns their last states. */
+export async function followMoves(
   client: DaemonClient,
-  started: VolumeMoveResponse,
-  format: MoveOptions['format'],
-  waits = true,
-): Promise<number> {
+  moves: readonly VolumeMoveResponse[],
+): Promise<readonly VolumeMoveResponse[]> {
   const short = await readWithRetries(() => shortPaths(client))
-  if (waits && format === 'text' && !hasEnded(started)) console.log(formatOutcome(started, short))
-  const { warnings = [] } = started
-  for (const text of waits ? warnings : []) console.error(`! ${text}`)
-  const show = format === 'text' ? statusLine(process.stdout) : () => undefined
-  const response = waits ? await watchMove(client, started.id, show) : started
-  const hasFailed = waits && (response.state !== 'done' || isStarting(response))
-  // Print the warnings that appeared during the move, for example because the old node has gone down.
-  for (const text of response.warnings ?? [])
-    if (!hasFailed && !warnings.includes(text)) console.error(`! ${text}`)
-  if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
-  else if (hasFailed) console.error(formatOutcome(response, short))
-  else console.log(formatOutcome(response, short))
-  return hasFailed ? 1 : 0
-}
-
-/** Whether a replica has yet to start after its data has moved. For a restore, `followRecoveries` waits instead. */
-const isStarting = ({ state, waiting, recovery }: VolumeMoveResponse) =>
-  state === 'done' && waiting.length > 0 && recovery === undefined
-
-/** Shows progress until the volume move ends. If it succeeds, also waits up to `startTimeoutMs` for tasks to start. */
-export async function watchMove(
-  client: DaemonClient,
-  id: string,
-  show: (line: string) => void,
-): Promise<VolumeMoveResponse> {
-  const startMs = env.monotonicMs()
-  let doneAtMs: number | undefined
-  for (;;) {
-    const response = await readWithRetries(() => call(client, 'GET /skep/v1/volume-moves/{id}', { id }), show)
-    if (hasEnded(response)) {
-      doneAtMs ??= env.monotonicMs()
-      if (!isStarting(response) || env.monotonicMs() - doneAtMs > startTimeoutMs) {
-        show('')
-        return response
-      }
+  for (const [index, started] of moves.entries()) {
+    if (moves.length > 1)
+      console.error(`Part ${index + 1} of ${moves.length}: ${started.volumes.map(short).join(', ')}`)
+    if (!hasEnded(started)) console.log(formatOutcome(started, short))
+    for (const text of started.warnings ?? []) console.error(`! ${text}`)
+  }
+  const ended: VolumeMoveResponse[] = []
+  for (const started of moves) {
+    const response = await watchMove(client, started.id, progressLine())
+    ended.push(response)
+    if (hasFailed(response)) {
+      console.error(formatOutcome(response, short))
+      continue
     }
-    show(formatProgress(response))
-    await pause(getPollMs(env.monotonicMs() - startMs))
+    // Print the warnings that appeared during the move, for example because the old node has gone down.
+    for (const text of response.warnings ?? [])
+      if (!started.warnings?.includes(text)) console.error(`! ${text}`)
+    console.log(formatOutcome(response, short))
   }
+  return ended
 }
 
-/** Reads from a manager, and retries for a while if it is unreachable or has no leader. */
-export async function readWithRetries<T>(read: () => Promise<T>, show?: (line: string) => void): Promise<T> {
-  try {
-    return await startDeadline().ask(read, () => show?.('Waiting for the manager'))
-  } catch (cause) {
-    if (!(cause instanceof OutOfTime)) throw cause
-    throw new Error(`the swarm continues, but cannot be watched: ${cause.message}`, { cause })
-  }
+/** A move has also failed if a replica has not started afterwards. After a restore, `followRecoveries` waits for that. */
+export function hasFailed({ state, waiting, recovery }: VolumeMoveResponse): boolean {
+  return state !== 'done' || (waiting.length > 0 && recovery === undefined)
+}
+
+/** Shows progress until a move or restore ends. It does not wait for an undo, because that node may be down. */
+export async function watchMove(client: DaemonClient, id: string, show: Show): Promise<VolumeMoveResponse> {
+  await watchOperation(client, id, show, ({ step }) => step === 'undoing')
+  return readWithRetries(() => call(client, 'GET /skep/v1/volume-moves/{id}', { id }))
 }

@@ -9,8 +9,6 @@ import { formatTable } from '../table.js'
 import { formatRelativeTime } from '../times.js'
 import { formatLeftovers } from './leftover-text.js'
 
-const barWidth = 24
-
 /** Formats the volumes in use, and then the leftovers. */
 export function listText({ volumes }: NodeVolumeList): string {
   const leftovers = volumes.flatMap(({ leftover, status, ...volume }) =>
@@ -58,34 +56,6 @@ export function formatLastUse(name: string, { node, lastUsedAt, former }: UsedVo
       .filter(({ hostname }) => hostname !== node.hostname)
       .map(({ hostname }) => `The files on ${hostname} stay there as an old copy.`),
   ].join('\n')
-}
-
-/** Describes the current step of a volume move in one line. */
-export function formatProgress({
-  state,
-  error,
-  to,
-  copiedBytes,
-  totalBytes,
-  waiting,
-  restoredFrom,
-  from,
-  leaseEndsAt,
-}: VolumeMoveResponse): string {
-  if (error !== '') return `Retrying (${restoredFrom ? 'skep volume move ' : ''}--cancel gives up): ${error}`
-  if (state === 'checking')
-    return restoredFrom
-      ? `Checking ${to.hostname}`
-      : `Checking both nodes, and getting images to ${to.hostname}`
-  if (leaseEndsAt !== undefined)
-    return `Waiting until ${leaseEndsAt}, when ${from.hostname} must have stopped its tasks (skep.failover)`
-  if (state === 'stopping') return 'Stopping the tasks'
-  if (state === 'installing') return `Switching to ${to.hostname}`
-  if (state === 'done') return `Starting ${waiting.join(', ')}`
-  const copied = Math.min(copiedBytes, totalBytes)
-  const fraction = totalBytes === 0 ? Number(!restoredFrom) : copied / totalBytes
-  const bar = '='.repeat(Math.floor(fraction * barWidth)).padEnd(barWidth)
-  return `Copying and verifying [${bar}] ${Math.floor(fraction * 100)}% ${formatBytes(copied)} of ${formatBytes(totalBytes)}`
 }
 
 export function formatOutcome(response: VolumeMoveResponse, short: ShortPath): string {

@@ -5,15 +5,12 @@ import { memoize } from '../../env/memoize.js'
 import { listAnonymousTargets } from '../../manager/data/anonymous.js'
 import {
   getCopyHostname,
-  isMissing,
   isRestorable,
   findReplicaService,
   findReplicaSpec,
 } from '../../manager/data/copies.js'
-import { restoreWarnings } from '../../manager/data/leases.js'
 import {
   repositoryAccess,
-  chooseSnapshot,
   defaultResticImage,
   isLeftOut,
   parseTimeLimit,
@@ -24,20 +21,18 @@ import {
 } from '../../model/backups/backups.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
-import { badRequest, SwarmError } from '../../model/errors.js'
+import { badRequest } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
-import { parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
+import { parseVolumeName } from '../../model/volumes/local-volumes.js'
 import type { BackupTarget, LocalVolume } from '../../model/objects.js'
-import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { mayRun } from '../../model/tasks/task-predicates.js'
 import { formatTime } from '../../model/text/time.js'
 import { parseSchedule } from '../../model/services/schedule.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
-import { findReadyNode, describeMove } from '../../routes/local-volumes/index.js'
+import { describeMove } from '../../routes/local-volumes/index.js'
 import {
   backupOperations as operations,
   type BackupState,
@@ -45,7 +40,6 @@ import {
 } from '../../routes/schema/backups.js'
 import { describeRun } from '../../routes/services/runs.js'
 import type { View } from '../../store/schema.js'
-import { createDataInspector } from '../../wire/calls/inspect-data.js'
 import { backupCalls } from './calls.js'
 import { findHolder } from './manager/history.js'
 import {
@@ -54,7 +48,6 @@ import {
   listBackupPlans,
   checkTakeOver,
   findBackup,
-  findBackupToRestore,
   hasBackups,
   isRebuilding,
   listHeldData,
@@ -63,16 +56,16 @@ import {
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
+import { isLost } from './manager/lost-data.js'
+import { registerRestoreRoutes } from './restore-routes.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
-import { serve, type RequestOf } from '../../routes/serve.js'
-import { errorWithRemedies, option } from '../../model/problems/remedies.js'
+import { serve } from '../../routes/serve.js'
 import { dryRunFeature, requireFeature } from '../../model/cluster/cluster-version.js'
 
-/** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
-export function registerBackupRoutes(
-  app: FastifyInstance,
-  { env, backend: { swarm }, events }: RouteContext,
-): void {
+/** The routes behind `skep backup` and `skep swarm restore --from`. */
+export function registerBackupRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { env, events } = context
+  const { swarm } = context.backend
   const ownNode = () => swarm.getCallee(swarm.status().nodeId ?? '')
 
   const openTarget = (view: View, target: BackupTarget) =>
@@ -111,51 +104,19 @@ export function registerBackupRoutes(
     await control.setBackupTarget({ target: getTarget(view), isEmpty, takesOver })
   }
 
-  /** Lists the snapshots that have all these volumes and paths, oldest first. @param find chooses their job. */
-  async function findSnapshots(view: View, names: readonly string[], replica = '', find = findBackup) {
-    const [name = ''] = names
+  /** Lists the snapshots that have a volume or path, oldest first. */
+  async function findSnapshots(view: View, name: string, replica = '') {
     const { listHistory, listSnapshots } = await import('./manager/catalogue.js')
     if (name === swarmPlan.id) {
       const filter = { tag: swarmTag(requireCluster(view).id), paths: [] }
       return { job: swarmPlan, snapshots: await listSnapshots(view, ownNode(), swarmPlan, filter) }
     }
-    const job = find(view, name, replica)
-    const paths = names.map((name) => snapshotPath(parseVolumeName(name)))
+    const job = findBackup(view, name, replica)
+    const paths = [snapshotPath(parseVolumeName(name))]
     return { job, snapshots: await listHistory(view, ownNode(), job, paths) }
   }
 
-  /** Chooses the snapshot of a restore, and makes the checks that need the target or the nodes. */
-  async function prepareRestore({
-    access,
-    body,
-  }: RequestOf<typeof operations.planRestore | typeof operations.restoreVolumes>) {
-    const { at = '', node = '', as = '', rerunsJobs = false } = body
-    const names = [...new Set(body.volumes.map((name) => parseVolumeName(name).source))]
-    if (names.length === 0 || (as !== '' && names.length > 1))
-      throw errorWithRemedies(
-        'InvalidArgument',
-      )`name the volumes to restore, and only one with ${option('as')}`
-    const untilMs = parseTimeLimit(at)
-    const { view } = await access.manager()
-    const nodeId = node && findReadyNode(view, node).id
-    const find = as === '' ? findBackupToRestore : findBackup
-    const { job, snapshots } = await findSnapshots(view, names, body.replica, find)
-    const { id: replica } = job
-    const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
-    if (found === undefined)
-      throw new SwarmError(
-        'NotFound',
-        `no backup${at && ` until ${at}`} has ${names.join(' and ')}: see ${quoteCommand(argv('skep backup ls', ...names.slice(0, 1)))}`,
-      )
-    if (as === '' && body.replace !== true) {
-      const { mustBeLost } = await import('./manager/survivors.js')
-      const inspect = createDataInspector(env, (id) => swarm.getCallee(id))
-      await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
-    }
-    const { describeSnapshot } = await import('./manager/find-set.js')
-    const snapshot = await describeSnapshot(view, ownNode(), { job, names }, found)
-    return { names, as: parseVolumeName(as).source, node: nodeId, replica, snapshot, rerunsJobs }
-  }
+  registerRestoreRoutes(app, context)
 
   serve(app, operations.list, async ({ access }, reply) => {
     const manager = await access.manager()
@@ -215,7 +176,7 @@ export function registerBackupRoutes(
     const { volume, replica } = query
     const { job, snapshots } = await findSnapshots(
       (await access.manager()).view,
-      [parseVolumeName(volume).source],
+      parseVolumeName(volume).source,
       replica,
     )
     return sendJson(reply, {
@@ -226,51 +187,6 @@ export function registerBackupRoutes(
         sizeBytes: bytes,
       })),
     })
-  })
-
-  serve(app, operations.chooseSet, async ({ access, body: { parts, at = '' } }, reply) => {
-    const { view } = await access.manager()
-    const wanted = parts.map(({ volumes, replica = '' }) => {
-      const names = volumes.map((name) => parseVolumeName(name).source)
-      return { job: findBackupToRestore(view, names[0] ?? '', replica), names }
-    })
-    const { findSet } = await import('./manager/find-set.js')
-    const times = { untilMs: parseTimeLimit(at), nowMs: env.nowMs() }
-    const { members, warnings } = await findSet(view, ownNode(), wanted, times)
-    return sendJson(reply, {
-      parts: members.map(({ names, replica, chosen }) => ({
-        volumes: names,
-        replica,
-        at: formatSecond(chosen.timeMs),
-      })),
-      warnings,
-    })
-  })
-
-  serve(app, operations.planRestore, async (request, reply) => {
-    const args = await prepareRestore(request)
-    const { planRestore } = await import('./manager/writes.js')
-    const { view, clock } = await request.access.manager()
-    const plan = planRestore(view, args, clock.nowMs())
-    const { volumes, from, to, restore } = plan
-    const tasks = volumes
-      .flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
-      .filter((task) => mayRun(task) && [from.nodeId, to.nodeId].includes(task.nodeId ?? ''))
-    const stops = [...new Set(tasks.map(replicaName))].toSorted()
-    return sendJson(reply, {
-      volumes,
-      hostname: to.hostname,
-      restoredFrom: formatSecond(args.snapshot.atMs),
-      stops,
-      jobs: restore.rerunsJobs ? [] : (restore.jobs ?? []),
-      warnings: restoreWarnings(view, plan),
-    })
-  })
-
-  serve(app, operations.restoreVolumes, async (request, reply) => {
-    const args = await prepareRestore(request)
-    const { id } = await (await request.access.manager()).control.restoreVolume(args)
-    return sendJson(reply, describeMove((await swarm.manager()).view, id))
   })
 
   serve(
@@ -300,8 +216,6 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
   const nextRun = memoize((schedule: string) =>
     formatTime(parseSchedule({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
-  const isLost = (copy: LocalVolume) =>
-    !(copy.state?.kind === 'unconfirmed' && copy.state.newerOn) && isMissing(view, copy)
   // `skep.backup.before` can dump a database only while the replica runs. `skep status` reports a stopped replica only
   // when a backup fails. This list must show it earlier, because users read it before they delete data.
   const staleDump = (plan: BackupPlan) =>
@@ -334,7 +248,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
       name,
       ...(stackName !== undefined && { stackName }),
       volumes: copies.map(({ source }) => source).toSorted(),
-      lost: copies.flatMap((copy) => (isLost(copy) ? copy.source : [])).toSorted(),
+      lost: copies.flatMap((copy) => (isLost(view, copy) ? copy.source : [])).toSorted(),
       saved: copies.flatMap((copy) => (isRestorable(view, name, copy) ? copy.source : [])).toSorted(),
       ...(leftOut.length > 0 && { leftOut }),
       ...(unsaved.length > 0 && { unsaved }),

@@ -128,6 +128,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'users':
     case 'volumes':
     case 'volumeMoves':
+    case 'operations':
     case 'backups':
     case 'drills':
     case 'writeParts':

@@ -39,6 +39,7 @@ interface Names {
   readonly replica?: string
   readonly action?: string
   readonly withVolumes?: boolean
+  readonly movesData?: boolean
   readonly original?: string
 }
 
@@ -68,6 +69,18 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
       concernsAllStacks: true,
     }
 
+  if (write === 'restoreSet') {
+    const { parts } = args as WriteArgs<'restoreSet'>
+    const stacks = new Set(parts.map((part) => findOwningStack(view, write, part, undefined)))
+    const [stack] = stacks.size === 1 ? stacks : []
+    return { action: `restore set ${parts.flatMap(({ names }) => names).join(' ')}`, ...(stack && { stack }) }
+  }
+  if (write === 'restoreLostData') {
+    const { lostNodeId } = args as WriteArgs<'restoreLostData'>
+    const removal =
+      lostNodeId === undefined ? '' : `, and remove node ${tryFind(view, 'node', lostNodeId)?.Name}`
+    return { action: `restore lost data${removal}`, concernsAllStacks: true }
+  }
   if (write === 'updateSwarm')
     return { action: withChanges('update swarm', listSwarmChanges(view, args as WriteArgs<'updateSwarm'>)) }
   if (write === 'updateNode') {
@@ -124,6 +137,7 @@ function listDetails(given: Names): readonly string[] {
   if (given.to) details.push(`to ${given.to}`)
   if (given.force) details.push('by force')
   if (given.withVolumes) details.push('with its volumes')
+  if (given.movesData) details.push('with its data')
   if (given.original) details.push(`from ${given.original}`)
   if (given.role) details.push(`as ${given.role}`)
   if (given.digest) details.push(given.digest)

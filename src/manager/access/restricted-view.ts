@@ -153,6 +153,13 @@ export const restrictedView = memoize((user: User, view: View): View => {
       if (move.recovery?.obstacle) return { ...move, recovery: { ...move.recovery, obstacle: hidden } }
       return move.restore && move.error !== undefined ? { ...move, error: hidden } : move
     }),
+    operations: table(view.operations, (operation) => {
+      if (!visibility.includes(operation.stack)) return undefined
+      const { state, message, obstacle } = operation.status
+      const texts = { message: state === 'undone' ? hidden : message, ...(obstacle && { obstacle: hidden }) }
+      const { warnings: _warnings, undoReason: _reason, ...shown } = operation
+      return { ...shown, status: { ...operation.status, ...texts } }
+    }),
     backups: table(view.backups, (job) => {
       if (!isNamed(job.id)) return undefined
       const { failure, recentRuns, unfitNodes, failoverObstacle } = job

@@ -1,7 +1,7 @@
 import type { NodeCredentials } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
 import type { Web } from '../../env/web.js'
-import type { Node, Service, StackCopyTerms } from '../../model/objects.js'
+import type { Node, Service, StackCopyTerms, VolumeMove } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { KeyPart } from '../keys/key-state.js'
@@ -12,6 +12,7 @@ import { checkFixedAddresses } from './fixed-addresses.js'
 import { checkServiceSize } from './service-limits.js'
 import { checkSharedNetwork } from './sidecars.js'
 import { checkTemporaryDatabase } from './temporary-databases.js'
+import type { OperationKind } from '../operations/kind.js'
 
 /** The dependencies of the `Control` methods. */
 export interface ControlContext {
@@ -23,6 +24,8 @@ export interface ControlContext {
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
   readonly parts: readonly ControlPart[]
+  /** If absent, no operation can be cancelled. */
+  readonly operationKinds?: readonly OperationKind[]
   /** If absent, every node counts as reachable. */
   readonly whyUnreachable?: WhyUnreachable
   /** Rejects unless a manager has this plugin for secrets. If absent, every plugin counts as installed. */
@@ -49,6 +52,11 @@ export interface ControlPart extends KeyPart {
    * @throws {SwarmError} to refuse the whole transaction.
    */
   onDashboardHost?(tx: Tx, host: string | undefined): void
+  /**
+   * Runs at the start of the transaction that gives restored files to their replicas.
+   * @throws {SwarmError} FailedPrecondition to fail the restore. The node then puts the earlier files back.
+   */
+  admitRestore?(tx: Tx, move: VolumeMove): void
   /** In a dry run, leaves a stack as `Control.createStackCopy` and its restores would. */
   assumeStackCopy?(tx: Tx, name: string, terms: StackCopyTerms): void
   /** Returns the services that need a secret without mounting it. Users cannot remove such a secret. */

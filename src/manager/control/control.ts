@@ -1,5 +1,4 @@
 import type { Env } from '../../env/env.js'
-import { SwarmError } from '../../model/errors.js'
 import type { NotPromise, Tx } from '../../store/store.js'
 import { forgetCopies, useCopy } from '../data/choices.js'
 import { membersInStore, type ControlContext } from './context.js'
@@ -22,6 +21,23 @@ import { createVolume, removeVolume, updateVolume } from './volumes.js'
 import { noteWitnessCheck } from './witness.js'
 import { removeStack } from './stacks/prune.js'
 import { changeOrPreview } from './dry-run.js'
+import { drainNode } from './drain.js'
+import { cancelOperation } from '../operations/operations.js'
+
+/** The writes that features implement: see `ControlPart.writes`. */
+type FeatureWrite =
+  | 'setBackupTarget'
+  | 'startBackup'
+  | 'startDrill'
+  | 'restoreVolume'
+  | 'restoreSet'
+  | 'restoreLostData'
+  | 'changeVariables'
+  | 'createStackCopy'
+  | 'inviteUser'
+  | 'registerPasskey'
+  | 'signIn'
+  | 'signOut'
 
 export type ControlOptions = Partial<Omit<ControlContext, 'env' | 'store'>>
 
@@ -59,7 +75,7 @@ export function createControl(
       void (await changeOrPreview(context, args.dryRun, (tx) => write(tx, args, context)))
   }
 
-  const core: Control = {
+  const core: Omit<Control, FeatureWrite> = {
     createService: (args) => createService(context, args),
     updateService: (args) => updateService(context, args),
     rollbackService: (args) => rollbackService(context, args),
@@ -82,6 +98,8 @@ export function createControl(
     removeVolume: withDryRun(removeVolume),
     moveVolume: inTransaction(moveVolume),
     cancelVolumeMove: inTransaction(cancelVolumeMove),
+    cancelOperation: ({ id }) => store.update((tx) => cancelOperation(context.operationKinds ?? [], tx, id)),
+    drainNode: inTransaction(drainNode),
     useVolume: (args) => store.update((tx) => useCopy(tx, { ...args, nodeId: findNode(tx, args.nodeId).id })),
     forgetVolume: ({ name, node }) => store.update((tx) => ({ forgotten: forgetCopies(tx, name, node) })),
     deployStack: (args) => deployStack(context, args),
@@ -90,16 +108,6 @@ export function createControl(
     acknowledgeProblem: inTransaction(acknowledgeProblem),
     noteBackup: inTransaction(noteBackup),
     noteWitnessCheck: inTransaction(noteWitnessCheck),
-    setBackupTarget: lacksFeature,
-    startBackup: lacksFeature,
-    startDrill: lacksFeature,
-    restoreVolume: lacksFeature,
-    changeVariables: lacksFeature,
-    createStackCopy: lacksFeature,
-    inviteUser: lacksFeature,
-    registerPasskey: lacksFeature,
-    signIn: lacksFeature,
-    signOut: lacksFeature,
     rotateKeys: inTransaction(rotateKeys),
     addUser: (args) => addUser(context, args),
     removeUser: inTransaction(removeUser),
@@ -108,10 +116,6 @@ export function createControl(
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
-  // Optional features (`parts`) replace the `lacksFeature` stubs above with their own implementations.
   for (const part of context.parts) Object.assign(core, part.writes?.(context))
-  return core
+  return core as Control
 }
-
-const lacksFeature = () =>
-  Promise.reject(new SwarmError('Unimplemented', 'this build of skepd has no such write'))

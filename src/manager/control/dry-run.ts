@@ -8,7 +8,7 @@ import type { Preview } from './interface.js'
  * predicted effects on running services to the result, and then rolls the transaction back.
  */
 export async function writeOrPreview<T extends object>(
-  { env, store, checkDryRun }: ControlContext,
+  { env, store, checkDryRun }: Pick<ControlContext, 'env' | 'store' | 'checkDryRun'>,
   isDryRun: boolean | undefined,
   write: (tx: Tx) => T,
 ): Promise<T & Preview> {

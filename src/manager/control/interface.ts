@@ -12,6 +12,7 @@ import type {
   Acknowledgement,
   BackupTarget,
   Cluster,
+  LostDataTerms,
   NodeRef,
   Service,
   VolumeRestore,
@@ -418,6 +419,16 @@ export interface Control {
     readonly from?: string | undefined
     /** Allows the move even if the volume already contains files on the target node. */
     readonly replace: boolean
+    readonly author?: string | undefined
+  }): Promise<{ readonly id: string }>
+  /**
+   * Starts the operation that drains a node, and waits for its tasks to stop. Docker has no such call.
+   * @returns the ID of the operation, which is the existing one if the node is already being drained.
+   */
+  drainNode(args: {
+    readonly id: string
+    readonly movesData: boolean
+    readonly author?: string | undefined
   }): Promise<{ readonly id: string }>
   /**
    * Cancels a volume move. `ref` is the full ID of the move, or the name of a moving volume. Docker has no such call.
@@ -484,6 +495,25 @@ export interface Control {
    */
   startDrill(args: { readonly name: string }): Promise<{ readonly stacks: readonly string[] }>
   /**
+   * Restores the data of several replicas, so that all of them get their files or none.
+   * @returns the IDs of the operation and of its restores, which are the existing ones if the same set is running.
+   * @throws {SwarmError} as `restoreVolume`; FailedPrecondition if two parts share files.
+   */
+  restoreSet(args: {
+    readonly parts: readonly Parameters<Control['restoreVolume']>[0][]
+    readonly author?: string | undefined
+  }): Promise<{ readonly id: string; readonly moveIds: readonly string[] }>
+  /**
+   * Starts the operation that restores the data of lost nodes, one set after another.
+   * @returns the ID of the operation, which is the existing one if the same request is running.
+   * @throws {SwarmError} FailedPrecondition while another one runs, and if `lostNodeId` is a manager, or is not down.
+   */
+  restoreLostData(
+    args: LostDataTerms & { readonly author?: string | undefined },
+  ): Promise<{ readonly id: string }>
+  /** @throws {SwarmError} NotFound; FailedPrecondition if it has ended, or its kind cannot be cancelled. */
+  cancelOperation(args: { readonly id: string }): Promise<void>
+  /**
    * Restores volumes or bind-mounted paths of one replica from a backup snapshot. The restore is stored as a volume
    * move. The caller must have checked that the snapshot contains them.
    * @returns the ID of the move, which is the existing one if the same restore is already running.
@@ -505,6 +535,7 @@ export interface Control {
      * swarm always reruns them.
      */
     readonly rerunsJobs?: boolean
+    readonly author?: string | undefined
   }): Promise<{ readonly id: string }>
 
   /**

@@ -1,5 +1,5 @@
 // The store's side of `skep keys rotate`, which replaces all of the swarm's keys, for example after a manager was
-// compromised. The rotation has several steps, which the client commits one by one. See ../keys/DESIGN.md.
+// compromised. The rotation has several steps, which the client and the leader commit one by one. See ../keys/DESIGN.md.
 
 import {
   createJoinToken,
@@ -25,7 +25,11 @@ import { ensureAccessCa } from './users.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
-export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, parts }: ControlContext): void {
+export function rotateKeys(
+  tx: Tx,
+  request: WriteArgs<'rotateKeys'>,
+  { env, parts }: Pick<ControlContext, 'env' | 'parts'>,
+): void {
   const { step } = request
   if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
   for (const part of parts) part.replaceKeys?.(env, tx, request)
@@ -33,8 +37,9 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
   const { id, keyRotation: rotation } = requireCluster(tx)
   if (rotation === undefined) return
   if (step === 'swarm') replaceSwarmKeys(env, tx)
+  const { obstacle: _overcome, ...progress } = rotation
   tx.update('clusters', id, {
-    keyRotation: { ...rotation, step, ...(step === 'swarm' && { usersEndedAtMs: tx.nowMs }) },
+    keyRotation: { ...progress, step, ...(step === 'swarm' && { usersEndedAtMs: tx.nowMs }) },
   })
 }
 

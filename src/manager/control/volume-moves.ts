@@ -5,6 +5,7 @@
 
 import { newId } from '../../env/id.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
+import { clusterVersion, operationsFeature } from '../../model/cluster/cluster-version.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isFound,
@@ -38,6 +39,7 @@ import { listCopies, findCopy, findReplicaService, findReplicaSpec, listTasksUsi
 import { hasRestoredDump } from '../data/leases.js'
 import { listTaskDataMounts, mayMount } from '../data/mounts.js'
 import { abandonMove, findActiveMove, mustNotBeMoving } from '../data/moves.js'
+import { listRunningOperations } from '../operations/operations.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -51,8 +53,8 @@ const isActive = ({ spec }: Node) => (spec.Availability ?? 'active') === 'active
 
 export function moveVolume(
   tx: Tx,
-  { name, to, from, replace }: WriteArgs<'moveVolume'>,
-  { env }: ControlContext,
+  { name, to, from, replace, author }: WriteArgs<'moveVolume'>,
+  { env }: Pick<ControlContext, 'env'>,
 ): { id: string } {
   if (!restoredNamePattern.test(name))
     throw badRequest(`"${name}" is neither a volume's name nor a plain absolute path`)
@@ -73,6 +75,7 @@ export function moveVolume(
     from: { nodeId: source.id, hostname: getHostname(source) },
     to: { nodeId: target.id, hostname: getHostname(target) },
     replace,
+    author,
   })
 }
 
@@ -88,10 +91,14 @@ export const newMove = {
 
 export function createMove(
   tx: Tx,
-  move: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore' | 'outage'>,
+  {
+    author,
+    ...move
+  }: Pick<VolumeMove, 'id' | 'volumes' | 'from' | 'to' | 'replace' | 'restore' | 'outage' | 'author'>,
 ): { id: string } {
   removeOldMoves(tx)
-  return { id: tx.create('volumeMoves', { ...move, ...newMove }).id }
+  const hasAuthor = author !== undefined && clusterVersion(tx) >= operationsFeature.since
+  return { id: tx.create('volumeMoves', { ...move, ...newMove, ...(hasAuthor && { author }) }).id }
 }
 
 /**
@@ -294,8 +301,10 @@ function findMoveObstacle(spec: Service['spec'], volume: VolumeName, target: Nod
 }
 
 function removeOldMoves(tx: Tx): void {
+  const childIds = new Set(listRunningOperations(tx).flatMap(({ childIds }) => childIds))
   const isNeeded = (move: VolumeMove) => {
-    const { recovery, failover, restore } = move
+    const { id, setId = id, recovery, failover, restore } = move
+    if (childIds.has(id) || childIds.has(setId)) return true
     if (recovery === undefined) return false
     return failover || recovery.step !== 'ended' || hasRestoredDump(tx, restore?.replica ?? '', move)
   }

@@ -38,6 +38,15 @@ export function listSourceCopies(view: View, { volumes, from }: Source): readonl
   return volumes.flatMap((name) => findCopy(view, parseVolumeName(name), from.nodeId) ?? [])
 }
 
+/** Returns when the last lease ends for which a restore waits, in Unix ms. */
+export function findLeaseEndMs(view: View, move: VolumeMove): number | undefined {
+  if (move.restore === undefined || move.state !== 'stopping') return undefined
+  const ends = listSourceCopies(view, move)
+    .filter(isLeased)
+    .flatMap(({ lease }) => lease?.endsAtMs ?? [])
+  return ends.length === 0 ? undefined : Math.max(...ends)
+}
+
 /**
  * Whether tasks may still run on a restore's old node, because it vanished without notice and no lease will stop them.
  * A swarm that was itself restored from a backup assumes that they are gone.

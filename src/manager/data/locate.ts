@@ -24,8 +24,11 @@ import { mayRespond, type SearchResponse } from './search.js'
  * overwrite newer data.
  */
 export function markDataUnconfirmed(tx: Tx): void {
-  for (const move of tx.volumeMoves.list())
+  for (const move of tx.volumeMoves.list()) {
     if (!hasEnded(move) && move.state !== 'installing') abandonMove(tx, move)
+    // The target must confirm again that it has the installed files.
+    else if (move.awaitsSet) tx.update('volumeMoves', move.id, { awaitsSet: undefined })
+  }
   for (const copy of tx.localVolumes.list()) {
     const { id, users, lease } = copy
     const state = toUnconfirmedState(getUnsearched(copy))

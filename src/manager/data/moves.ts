@@ -19,6 +19,7 @@ import { argv } from '../../model/text/shell.js'
 import {
   endedByItself,
   isActiveTask,
+  isLive,
   isMarkedForRemoval,
   isRunning,
   findNewestTask,
@@ -26,6 +27,8 @@ import {
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View, TimedView } from '../../store/store.js'
 import {
+  isMissing,
+  listCopies,
   listReachableCopies,
   findCopy,
   ensureCopy,
@@ -121,7 +124,7 @@ export function lockVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMo
 /** Completes a volume move: records that the replicas' data is now on the target node, and lets their tasks start. */
 export function completeMove(
   tx: Tx,
-  { id, volumes, from, to, restore }: VolumeMove,
+  { id, volumes, from, to, restore, awaitsSet }: VolumeMove,
   setAsideVolumes: readonly string[],
 ): void {
   for (const volume of volumes.map(parseVolumeName)) {
@@ -147,7 +150,12 @@ export function completeMove(
   }
   for (const { task, path } of listReaders(tx, to.nodeId, volumes))
     interruptTask(tx, task, `path ${path} was ${restore ? 'restored' : 'replaced'}`)
-  tx.update('volumeMoves', id, { state: 'done', setAsideVolumes, error: undefined })
+  tx.update('volumeMoves', id, {
+    state: 'done',
+    setAsideVolumes,
+    error: undefined,
+    ...(awaitsSet && { awaitsSet: undefined }),
+  })
   if (restore?.replica !== undefined)
     tx.update('volumeMoves', id, { recovery: { step: 'starting', sinceMs: tx.clusterMs, restarted: [] } })
 }
@@ -178,6 +186,7 @@ export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
   releaseVolumes(tx, move, from.nodeId)
   if (needsUndo) lockForUndo(tx, move)
   else releaseVolumes(tx, move, to.nodeId)
+  if (move.awaitsSet) tx.update('volumeMoves', id, { awaitsSet: undefined, setAsideVolumes: [] })
   tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
 }
 
@@ -206,4 +215,36 @@ export function releaseVolumes(tx: Tx, { id, placeholders }: VolumeMove, nodeId:
     if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
     else tx.update('localVolumes', copy.id, { lock: undefined })
   }
+}
+
+/** Whether an aborted move's target has yet to put its former files back. */
+export const isUndoing = ({ needsUndo, isCleanedUp }: VolumeMove): boolean =>
+  needsUndo === true && !isCleanedUp
+
+export function findUndoObstacle(view: View, { id }: VolumeMove): string | undefined {
+  const locks = view.localVolumes.by('lockOwner', id).map(({ lock }) => lock)
+  return locks.flatMap((lock) => (lock?.kind === 'undo' ? (lock.obstacle ?? []) : []))[0]
+}
+
+/** Lists the replica's lost volumes that a restore does not bring back. */
+export function listLackingVolumes(view: View, { volumes, restore }: VolumeMove): readonly string[] {
+  return view.localVolumes
+    .by('replica', restore?.replica ?? '')
+    .filter((copy) => isMissing(view, copy) && !volumes.includes(copy.source))
+    .map(({ source }) => source)
+}
+
+/** Returns the replicas that cannot run until the move ends. */
+export function listWaitingReplicas(view: View, { volumes, from, to }: VolumeMove): readonly string[] {
+  const tasks = volumes.flatMap((name) => view.tasks.by('localVolume', volumeKey(parseVolumeName(name))))
+  const liveTasks = tasks.filter(isLive)
+  const waiting = new Set(liveTasks.map(replicaName))
+  // A replica that runs is not waiting, even if it also has a pending task of a new release.
+  for (const task of liveTasks.filter(isRunning)) waiting.delete(replicaName(task))
+  // The move does not affect a replica that uses a copy on a third node.
+  for (const copy of volumes.flatMap((name) => listCopies(view, parseVolumeName(name)))) {
+    if (copy.nodeId === from.nodeId || copy.nodeId === to.nodeId) continue
+    for (const replica of copy.users) waiting.delete(replica)
+  }
+  return [...waiting].sort()
 }

@@ -37,6 +37,7 @@ import type { Findings, Problem, ProblemFacts, Warning } from './problem.js'
 import { findServiceProblems, findStoppingWarnings } from './services.js'
 import { findExpiryWarnings } from './users.js'
 import { findWitnessProblems } from './witness.js'
+import { findOperationProblems } from './operations.js'
 
 export { getConfirmedPhase } from '../policy/encryption.js'
 export { describeTunnel } from '../policy/tunnel-port.js'
@@ -162,6 +163,7 @@ function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings>
   checkSwarm(() => ({ problems: findNewerDataProblems(view) }))
   checkSwarm(() => ({ problems: findFailedInitProblems(view) }))
   checkSwarm(() => ({ problems: findMoveProblems(view) }))
+  checkSwarm(() => ({ problems: findOperationProblems(view) }))
   checkSwarm(() => ({ problems: findKeyProblems(view) }))
   checkSwarm(() => findNodeConditions(view))
   checkSwarm(() => findEncryptionProblems(facts))

@@ -306,7 +306,7 @@ function suggestDownNodeRemedies(view: View, node: Node): readonly Remedy[] {
   return [start, ...suggestRemoval(view, node)]
 }
 
-/** Returns the next step towards the removal of a dead node. `skep host rm` refuses while the node has data. */
+/** Returns the next step towards the removal of a dead node. `skep host rm` alone refuses while the node has data. */
 function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   const name = nodeArgument(view, node)
   const copies = listCopiesInUse(view, node.id)
@@ -319,9 +319,9 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   if (waiting.some(isRestorable))
     return [
       {
-        text: 'If it will not return, switch it off, and restore its data from the last backups.',
+        text: 'If it will not return, switch it off, restore its data from the last backups, and remove it.',
         kind: 'restore',
-        command: argv('skep volume restore --lost'),
+        command: argv('skep host rm --lost', name),
       },
     ]
   // Data that a service waits for comes first. The data of a removed stack only blocks the node's removal.

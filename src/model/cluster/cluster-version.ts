@@ -78,7 +78,14 @@ export const largeWriteFeature: FeatureGate = {
 /** An older node cannot survey a volume. */
 export const leftoversFeature: FeatureGate = { since: 4, title: 'the expiry of leftovers' }
 
-export const storedVariablesFeature: FeatureGate = {
+export const operationsFeature: FeatureGate = {
+  since: 4,
+  title: 'this operation',
+  tables: ['operations'],
+  writes: ['cancelOperation', 'drainNode', 'restoreSet', 'restoreLostData'],
+}
+
+const storedVariablesFeature: FeatureGate = {
   since: 3,
   title: 'storing variables',
   tables: ['variables'],
@@ -91,6 +98,7 @@ export const features: readonly FeatureGate[] = [
   storedVariablesFeature,
   stackCopyFeature,
   largeWriteFeature,
+  operationsFeature,
   { since: 2, title: "the bucket's vote", writes: ['noteWitnessCheck'] },
   { since: 3, title: 'a drill', tables: ['drills'], writes: ['startDrill'] },
   { since: 3, title: 'a standby', tables: ['standbyPairs'] },

@@ -33,6 +33,8 @@ export interface KeyRotation {
   readonly oldRootPem?: string
   /** When the step `swarm` revoked the credentials of all users. */
   readonly usersEndedAtMs?: number
+  /** Why the leader cannot take the next step. Since cluster version 4. */
+  readonly obstacle?: string
 }
 
 export function hasReached(rotation: KeyRotation | undefined, step: RotationStep): boolean {

@@ -17,6 +17,7 @@ import type { AuditRecord, Login, StackAccess, User } from './user.js'
 import type { VolumeMove } from './volume-move.js'
 import type { StandbyPair } from './standby.js'
 import type { WritePart } from './write-part.js'
+import type { StoredOperation } from './operation.js'
 
 /** Maps each table of the store to the type of its objects. */
 export interface Tables {
@@ -36,6 +37,7 @@ export interface Tables {
   readonly volumes: Volume
   readonly localVolumes: LocalVolume
   readonly volumeMoves: VolumeMove
+  readonly operations: StoredOperation
   readonly backups: BackupJob
   readonly drills: Drill
   readonly standbyPairs: StandbyPair
@@ -60,6 +62,7 @@ export const tableNames = [
   'volumes',
   'localVolumes',
   'volumeMoves',
+  'operations',
   'backups',
   'drills',
   'standbyPairs',

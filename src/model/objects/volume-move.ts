@@ -32,6 +32,12 @@ export interface VolumeMove extends Meta {
   readonly isCleanedUp: boolean
   /** Set if the files come from a backup. `volumes` may then be host paths, and `from` may be `to`, or gone. */
   readonly restore?: VolumeRestore
+  /** The user who has started it. Since cluster version 4. */
+  readonly author?: string | undefined
+  /** The operation that restores this part together with others. Since cluster version 4. */
+  readonly setId?: string
+  /** Set while such a part has finished `copying` or `installing`. The operation then takes the next step for all. */
+  readonly awaitsSet?: true
   /** Set if `skep.failover` has begun the restore, until a person has acknowledged the lost writes. */
   readonly failover?: true
   /** Set for a restore if `from` is down or removed. */

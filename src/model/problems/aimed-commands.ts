@@ -12,7 +12,7 @@ const swarmCommands = {
   docker:
     'service|stack|node|secret|config|events|exec|cp|swarm (?:ca|init|update|unlock|join-token)|volume (?:create|update)|network create --driver',
   // `user add` is left out. It is for an administrator, whose context differs from the reader's.
-  skep: 'audit|backup|build|ci|cp|crashes|deploy|doctor|down|drain|env|exec|explain|history|host|http|images|keys|kill|label|logs|ls|notify|port|prune|ps|pull|rebalance|restart|rm|rollback|run|scale|start|stats|status|stop|swarm|ui|up|usage|user (?:grant|ls|rm)|volume',
+  skep: 'audit|backup|build|ci|cp|crashes|deploy|doctor|down|drain|env|exec|explain|history|host|http|images|keys|kill|label|logs|ls|notify|operation|port|prune|ps|pull|rebalance|restart|rm|rollback|run|scale|start|stats|status|stop|swarm|ui|up|usage|user (?:grant|ls|rm)|volume',
 }
 const program = Object.entries(swarmCommands).map(([name, words]) => `${name}(?= (?:${words})\\b)`)
 /** Matches such a program at the start or after a shell operator. It also matches quoted arguments, to skip them. */

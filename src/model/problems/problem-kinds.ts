@@ -51,6 +51,7 @@ const problemTraits = {
   'half-initialized': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'data-left-behind': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'data-unreachable': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
+  'operation-stuck': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'move-stuck': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'move-failed': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'cluster-volume': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },

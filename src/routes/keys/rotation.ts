@@ -1,47 +1,26 @@
-// The work behind the routes of `skep keys`. The client drives a rotation of the swarm's keys with one request for each
-// step (see `rotationSteps`).
+// The work behind the routes of `skep keys`.
 
 import { isDue } from '../../manager/control/keys.js'
 import { listStoredKeys, planNextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
-import { listNodesWithState } from '../../manager/keys/own-keys.js'
+import { prepareRotationStep } from '../../manager/keys/prepare-step.js'
 import { requireCluster } from '../../model/cluster/cluster-of.js'
-import { errorText, SwarmError } from '../../model/errors.js'
-import { getHostname } from '../../model/objects.js'
+import { operationsFeature, requireFeature } from '../../model/cluster/cluster-version.js'
 import { formatTime } from '../../model/text/time.js'
-import type { View } from '../../store/schema.js'
-import { dataKeyCall } from '../../wire/calls/data-key-call.js'
-import type { SwarmBackend } from '../backend.js'
 import type { RouteContext } from '../context.js'
 import type { KeyList } from '../schema/keys.js'
 
 /** Does the work that must precede the write of a rotation step, if that step is due. @throws {SwarmError} */
 export async function prepareStep(
   { env, backend: { swarm } }: RouteContext,
-  manager: KeySource,
+  { view, parts }: KeySource,
   request: RotationRequest,
 ): Promise<void> {
-  const { view, parts } = manager
-  if (request.step === 'root' || !isDue(manager, request.step, env.nowMs())) return
-  if (request.step === 'managers') await replaceDataKeys(swarm, view)
-  for (const part of parts)
-    await part.prepareKeys?.(view, request, swarm.getCallee(swarm.status().nodeId ?? ''))
-}
-
-/**
- * Has each manager replace the key that encrypts its database. The managers take turns, because each rewrites its whole
- * database.
- */
-async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
-  for (const node of listNodesWithState(view)) {
-    await swarm
-      .getCallee(node.id)
-      .call(dataKeyCall, null, { purpose: 'skep keys rotate' })
-      .catch((cause: unknown) => {
-        const text = `manager ${getHostname(node)} has not replaced its data key: ${errorText(cause)}`
-        throw new SwarmError('Unavailable', text, { cause })
-      })
-  }
+  // An older leader would not take its steps.
+  if (request.step === 'root') return requireFeature(view, operationsFeature)
+  if (!isDue({ view, parts }, request.step, env.nowMs())) return
+  const getCallee = (id: string) => swarm.getCallee(id)
+  await prepareRotationStep({ view, parts, nodeId: swarm.status().nodeId ?? '', getCallee }, request)
 }
 
 export function keyList(manager: KeySource, nowMs: number): KeyList {
@@ -58,7 +37,11 @@ export function keyList(manager: KeySource, nowMs: number): KeyList {
       remedies,
     })),
     ...(keyRotation && {
-      rotation: { startedAt: formatTime(keyRotation.startedAtMs), ...(step && { nextStep: step }), waitsFor },
+      rotation: {
+        startedAt: formatTime(keyRotation.startedAtMs),
+        ...(step && { nextStep: step }),
+        waitsFor: keyRotation.obstacle === undefined ? waitsFor : [...waitsFor, keyRotation.obstacle],
+      },
     }),
   }
 }

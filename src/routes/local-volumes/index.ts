@@ -18,12 +18,11 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
-import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
-import { listCopies, isMissing } from '../../manager/data/copies.js'
+import { listCopies } from '../../manager/data/copies.js'
 import { listAnonymousTargets } from '../../manager/data/anonymous.js'
 import { findDeclaringSpec } from '../../manager/data/mounts.js'
-import { isLeased, restoreWarnings, listSourceCopies } from '../../manager/data/leases.js'
+import { findLeaseEndMs, restoreWarnings } from '../../manager/data/leases.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -33,6 +32,7 @@ import { localVolumeOperations as operations, type VolumeMoveResponse } from '..
 import { createInspector, listVolumes } from './list.js'
 import { removeVolume } from './remove.js'
 import { serve, serveWithPlan } from '../serve.js'
+import { listLackingVolumes, listWaitingReplicas } from '../../manager/data/moves.js'
 
 /** The routes behind `skep volume`. They work on any manager. */
 export function registerLocalVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -99,7 +99,7 @@ export function registerLocalVolumeRoutes(app: FastifyInstance, context: RouteCo
     const { view, control } = await access.manager()
     const { volume: name, to, replace } = query
     const from = query.from || (await findUnrecorded(access, view, name))
-    const { id } = await control.moveVolume({ name, from, to, replace })
+    const { id } = await control.moveVolume({ name, from, to, replace, author: access.caller.name })
     return sendJson(reply, await readMove(id))
   })
   serve(app, operations.inspect, async ({ params }, reply) => sendJson(reply, await readMove(params.id)))
@@ -169,28 +169,10 @@ export function describeMove(view: View, ref: string): VolumeMoveResponse {
     copiedBytes: move.copiedBytes,
     error: move.error ?? '',
     setAsideVolumes: move.setAsideVolumes,
-    waiting: listWaitingReplicas(view, move, tasks),
+    waiting: listWaitingReplicas(view, move),
     ...(warnings.length > 0 && { warnings }),
     ...describeRestore(view, move),
   }
-}
-
-/** Returns the replicas that cannot run until the move ends. @param tasks those that mount the move's volumes. */
-function listWaitingReplicas(
-  view: View,
-  { volumes, from, to }: VolumeMove,
-  tasks: readonly Task[],
-): string[] {
-  const liveTasks = tasks.filter(isLive)
-  const waiting = new Set(liveTasks.map(replicaName))
-  // A replica that runs is not waiting, even if it also has a pending task of a new release.
-  for (const task of liveTasks.filter(isRunning)) waiting.delete(replicaName(task))
-  // The move does not affect a replica that uses a copy on a third node.
-  for (const copy of volumes.flatMap((name) => listCopies(view, parseVolumeName(name)))) {
-    if (copy.nodeId === from.nodeId || copy.nodeId === to.nodeId) continue
-    for (const replica of copy.users) waiting.delete(replica)
-  }
-  return [...waiting].sort()
 }
 
 function warnOfAnonymousVolumes(view: View, tasks: readonly Task[]): string[] {
@@ -204,23 +186,15 @@ function warnOfAnonymousVolumes(view: View, tasks: readonly Task[]): string[] {
 
 /** Returns the fields that only a restore has, or undefined for an ordinary move. */
 function describeRestore(view: View, move: VolumeMove) {
-  const { volumes, state, restore, recovery } = move
+  const { restore, recovery } = move
   if (restore === undefined) return undefined
-  // The replica's lost volumes that this restore does not bring back.
-  const lacking = view.localVolumes
-    .by('replica', restore.replica ?? '')
-    .filter((copy) => isMissing(view, copy) && !volumes.includes(copy.source))
-    .map(({ source }) => source)
-  const leaseEnds = listSourceCopies(view, move)
-    .filter(isLeased)
-    .map(({ lease }) => lease?.endsAtMs)
-    .filter((endsAtMs) => endsAtMs !== undefined)
-  const awaitsLease = state === 'stopping' && leaseEnds.length > 0
+  const lacking = listLackingVolumes(view, move)
+  const leaseEndMs = findLeaseEndMs(view, move)
   return {
     restoredFrom: formatSecond(restore.snapshot.atMs),
     ...(lacking.length > 0 && { lacking }),
     warnings: restoreWarnings(view, move),
-    ...(awaitsLease && { leaseEndsAt: formatSecond(Math.max(...leaseEnds)) }),
+    ...(leaseEndMs !== undefined && { leaseEndsAt: formatSecond(leaseEndMs) }),
     ...(recovery && { recovery: describeRecovery(recovery, restore.replica) }),
   }
 }

@@ -26,7 +26,11 @@ export interface WaitingRequest {
   readonly response?: ServerResponse | undefined
 }
 
-type Reading = (Pick<ProgressReport, 'outcome'> | Pick<DeploymentProgress, 'status' | 'stack'>) & {
+type Reading = (
+  | Pick<ProgressReport, 'outcome'>
+  | Pick<DeploymentProgress, 'status' | 'stack'>
+  | { readonly isPending: boolean }
+) & {
   /** If set, the commits of other stacks cause no new reading. */
   readonly stackName?: string
 }
@@ -35,6 +39,7 @@ const awaitsVerdict = (reading: Reading): boolean => 'status' in reading && read
 
 function isRunning(reading: Reading): boolean {
   if ('outcome' in reading) return reading.outcome === 'running'
+  if ('isPending' in reading) return reading.isPending
   // After the verdict, the stack may still wait for a certificate.
   return reading.status === 'running' || reading.stack?.outcome === 'running'
 }

@@ -2,6 +2,7 @@ import { Type } from 'typebox'
 import { backupSteps } from '../../model/objects.js'
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { VolumeMoveSchema } from './local-volumes.js'
+import { StartedOperationSchema } from './long-operations.js'
 import { operation } from './operation.js'
 import { BackupManifestSchema, restoreAddresses } from './recovery.js'
 import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
@@ -67,6 +68,30 @@ const BackupSetRequestSchema = requestStruct(
     at: optional(at),
   },
   'Data that is restored together.',
+)
+
+const SetRestoreRequestSchema = requestStruct(
+  'SetRestoreRequest',
+  {
+    stackName: optional(
+      text('Restores all data of this stack that has a backup. Give either this or `parts`.'),
+    ),
+    parts: optional(BackupSetRequestSchema.properties.parts),
+    ...Type.Pick(VolumeRestoreRequestSchema, ['at', 'node', 'replace', 'rerunsJobs']).properties,
+  },
+  'What to restore together, and where.',
+)
+
+const SetRestoreSchema = responseStruct(
+  'SetRestore',
+  {
+    operationId: optional(
+      text('The operation to wait for. Absent before cluster version 4, where each part ends by itself.'),
+    ),
+    restores: list(VolumeMoveSchema, 'The restore of each part.'),
+    warnings: texts('Newer backups that belong to no set, and files that are older than their database.'),
+  },
+  'The restore of a set, which has begun.',
 )
 
 const BackupSetSchema = responseStruct(
@@ -169,6 +194,46 @@ const RestorePlanSchema = responseStruct(
   'What a restore would do.',
 )
 export type RestorePlan = Spec<typeof RestorePlanSchema>
+
+const LostRestoreRequestSchema = requestStruct(
+  'LostRestoreRequest',
+  {
+    ...Type.Pick(VolumeRestoreRequestSchema, ['at', 'node', 'replace', 'rerunsJobs']).properties,
+    removeNode: optional(
+      text(
+        'ID or name of a worker that is down. Restores only its data, and then removes it from the swarm.',
+      ),
+    ),
+  },
+  'How to restore the data of lost nodes.',
+)
+export type LostRestoreRequest = Spec<typeof LostRestoreRequestSchema>
+
+const LostRestorePlanSchema = responseStruct(
+  'LostRestorePlan',
+  {
+    restores: list(
+      responseStruct(
+        'LostRestorePart',
+        { replica: text('The replica that gets the files.'), ...RestorePlanSchema.properties },
+        'The restore of one replica. Earlier sets can change the choice of its node.',
+      ),
+      'In the order of their restore.',
+    ),
+    unsaved: list(
+      responseStruct(
+        'UnsavedVolume',
+        { replica: text('The replica that waits for it.'), volume: text('A volume or host path.') },
+        'Lost data without a backup.',
+      ),
+      'The data that stays lost.',
+    ),
+    warnings: SetRestoreSchema.properties.warnings,
+    refusals: texts('Why the set of a stack cannot be restored. The other stacks go on.'),
+  },
+  'What the restore of lost data would do.',
+)
+export type LostRestorePlan = Spec<typeof LostRestorePlanSchema>
 
 const StartedBackupsSchema = responseStruct(
   'StartedBackups',
@@ -303,6 +368,44 @@ export const backupOperations = {
     body: VolumeRestoreRequestSchema,
     responses: { 202: { description: 'The move.', schema: VolumeMoveSchema } },
     errors: [404, 409],
+  }),
+  restoreSet: operation({
+    route: 'POST /skep/v1/backups/restore-set',
+    role: 'admin',
+    id: 'BackupRestoreSet',
+    stability: 'experimental',
+    summary: 'Restore backups that belong together',
+    description:
+      'Chooses a set as `BackupSetPlan` does, and restores all its parts or none. The tasks stop only after all files are verified. Wait with `OperationInspect`.',
+    body: SetRestoreRequestSchema,
+    repeats: 'unchecked',
+    responses: { 202: { description: 'The restores.', schema: SetRestoreSchema } },
+    errors: [404, 409],
+  }),
+  planLost: operation({
+    route: 'POST /skep/v1/backups/restore-lost/plan',
+    role: 'admin',
+    isReadOnly: true,
+    id: 'BackupRestoreLostPlan',
+    stability: 'experimental',
+    summary: 'Preview the restore of lost data',
+    description: 'Says what `BackupRestoreLost` would restore, and changes nothing.',
+    body: LostRestoreRequestSchema,
+    responses: { 200: { description: 'The plan.', schema: LostRestorePlanSchema } },
+    errors: [404],
+  }),
+  restoreLost: operation({
+    route: 'POST /skep/v1/backups/restore-lost',
+    role: 'admin',
+    id: 'BackupRestoreLost',
+    stability: 'experimental',
+    summary: 'Restore the data of lost nodes',
+    description:
+      'Starts an operation that restores one set for each stack. If a set fails, the others go on, and `removeNode` stays in the swarm.',
+    body: LostRestoreRequestSchema,
+    repeats: 'unchecked',
+    responses: { 202: { description: 'The operation.', schema: StartedOperationSchema } },
+    errors: [404],
   }),
   restoreSwarm: operation({
     route: 'POST /skep/v1/backups/restore-swarm',

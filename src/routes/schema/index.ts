@@ -5,7 +5,7 @@ import { backupOperations } from './backups.js'
 import { drillOperations } from './drills.js'
 import { cronOperations } from './cron.js'
 import { doctorOperation, networkDiffOperation } from './doctor.js'
-import { drainPlanOperation, placementOperations } from './placement.js'
+import { drainOperation, drainPlanOperation, placementOperations } from './placement.js'
 import { historyOperations } from './history.js'
 import { inspectUploadOperation, storeImageOperation, uploadImageOperation } from './images.js'
 import { keyOperations } from './keys.js'
@@ -31,6 +31,7 @@ import { watchOperation, type execSocket } from './watch.js'
 import type { relayedRoutes } from './engine/routes.js'
 import { lifecycleOperations, serviceActions } from './lifecycle.js'
 import { deploymentOperations } from './progress.js'
+import { longOperations } from './long-operations.js'
 
 /** The operations that Skep serves itself. Its clients take their types from this list. */
 export const operations = [
@@ -47,6 +48,7 @@ export const operations = [
     planService,
   ]),
   doctorOperation,
+  drainOperation,
   drainPlanOperation,
   ...Object.values(historyOperations),
   inspectUploadOperation,
@@ -55,6 +57,7 @@ export const operations = [
   ...Object.values(keyOperations),
   ...Object.values(localVolumeOperations),
   ...Object.values(logOperations),
+  ...Object.values(longOperations),
   networkDiffOperation,
   ...Object.values(networkOperations),
   ...Object.values(nodeOperations),

@@ -39,7 +39,10 @@ export type KeyList = Spec<typeof KeyListSchema>
 const RotationRequestSchema = requestStruct(
   'KeyRotationRequest',
   {
-    step: oneOf(rotationSteps, '`root` starts a new rotation. Afterwards, send its `nextStep`.'),
+    step: oneOf(
+      rotationSteps,
+      '`root` starts a new rotation. Send its `nextStep` while the operation `rotate-keys` is `waiting`. The leader takes the other steps.',
+    ),
     backupKey: optional(
       text('A new key, as `SWMKEY-1-…`. With a backup target, the steps `root` and `backups` need it.'),
     ),

@@ -1,5 +1,6 @@
 import { strategies } from '../../model/labels/table.js'
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
+import { StartedOperationSchema } from './long-operations.js'
 import { nodeRef, serviceId, taskId, taskStates } from './objects.js'
 import { operation, definePlan } from './operation.js'
 import { responseStruct, oneOf, optional } from './response.js'
@@ -225,4 +226,23 @@ export const drainPlanOperation = operation({
     ),
   },
   responses: { 200: { description: 'The plan.', schema: DrainPlanSchema } },
+})
+
+export const drainOperation = operation({
+  route: 'POST /skep/v1/nodes/{id}/drain',
+  role: 'admin',
+  tag: 'Placement',
+  id: 'NodeDrain',
+  stability: 'experimental',
+  summary: 'Drain a node, with or without its data',
+  description:
+    'Starts an operation, which ends when no task runs on the node. Refused if no other node can run some task. A repeated request gets the operation that is running.',
+  query: {
+    moveData: flag(
+      'First moves the volumes of services to other nodes. If one stays, the node is not drained.',
+    ),
+  },
+  repeats: 'unchecked',
+  responses: { 202: { description: 'The operation.', schema: StartedOperationSchema } },
+  errors: [404],
 })

@@ -19,6 +19,7 @@ const meanings: Readonly<Record<ProblemKind, string>> = {
   'half-initialized': 'the first start of a database has failed halfway',
   'data-left-behind': 'a service no longer uses data that it has written',
   'data-unreachable': 'the data of a cron job or a stopped service is lost or out of date',
+  'operation-stuck': 'an operation can neither finish nor be undone',
   'move-stuck': 'a volume move or a restore cannot continue',
   'move-failed': 'a volume move or a restore has failed',
   'cluster-volume': 'a CSI volume needs attention',

@@ -19,6 +19,7 @@ export const tags = [
   { name: 'Placement', description: 'Why tasks run where they do, and what would move them.' },
   { name: 'Data', description: 'The local volumes of all nodes, and their moves.' },
   { name: 'Backup', description: 'Back up and restore volumes and the swarm itself.' },
+  { name: 'Operation', description: 'Wait for long work, such as a move or a restore, or cancel it.' },
   { name: 'Site', description: 'The services behind the HTTPS proxy.' },
   { name: 'Access', description: 'Users, grants, the audit log and the keys of the swarm.' },
   { name: 'System', description: 'This host, its engine and this daemon.' },

@@ -20,6 +20,7 @@ import {
   type Replaced,
   type Run,
 } from '../../lib/api/examples.js'
+import { aMove } from '../../../src/routes/schema/examples/skep.js'
 
 /** All swarm operations, ordered so that the objects that each example names already exist. */
 const session = words(`
@@ -42,8 +43,9 @@ const session = words(`
   ServiceStop ServiceStart ServiceRestart StackStop StackStart StackRestart
   StackCopyCreatePlan StackCopyCreate StackCopyInspect
   StackSpecsPlan StackSpecsDeploy StackDeletePlan StackDelete SwarmBackup SwarmRecover
-  SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeUse NodeVolumeForget
-  NodeVolumeDeletePlan NodeVolumeDelete ServiceRun ServiceProbe Traffic Visitors PathCompare PathFind ImageStore ServiceDataList
+  SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel
+  OperationList OperationInspect OperationCancel NodeVolumeUse NodeVolumeForget
+  NodeVolumeDeletePlan NodeVolumeDelete NodeDrain ServiceRun ServiceProbe Traffic Visitors PathCompare PathFind ImageStore ServiceDataList
   UserWhoami UserCreate UserList UserInvite DashboardProbe GrantUpdate GrantList ImageUploadInspect ImageUpload AuditList UserDelete KeyRotate KeyList
   StackVariableUpdate StackVariableList
   NotifyTest ProblemAcknowledge NodeDeletePlan NodeDelete SwarmLeave SwarmRestore SwarmUnlock
@@ -121,6 +123,7 @@ test('the examples of the API work when they are pasted into a shell in their or
       )
       await one.docker.ok('node update --availability active node-2')
     },
+    OperationList: () => skep(one, ['volume', 'move', 'db_data', 'node-2', '--detach']),
     ServiceRun: () =>
       one.docker.ok(
         'service create --no-resolve-image --name backup --mode replicated-job -l skep.cron=@yearly busybox',
@@ -153,6 +156,10 @@ test('the examples of the API work when they are pasted into a shell in their or
     if (/^(Deployment|StackRollback)/.test(id)) {
       const { deploymentId } = (await get('/skep/v1/stacks/shop')) as { readonly deploymentId: string }
       return [one.skepd, id, [/shop\.\d\.\w+/g, deploymentId]]
+    }
+    if (id === 'OperationInspect' || id === 'OperationCancel') {
+      const move = (await get('/skep/v1/volume-moves/db_data')) as { readonly id: string }
+      return [one.skepd, id, [aMove.id, move.id]]
     }
     if (id === 'ImageUpload') {
       // The simulated engine takes only images without layers.

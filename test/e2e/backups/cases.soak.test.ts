@@ -126,7 +126,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     await lab.cluster.shortenHeartbeats()
     await lab.hosts.host(docker).losePower()
     await eventually('the remedy', async () =>
-      (await lab.laptop.run('skep status')).stdout.includes('skep volume restore --lost'),
+      (await lab.laptop.run('skep status')).stdout.includes('skep host rm --lost'),
     )
     assert.match(await lab.run('skep volume restore --lost'), /^Restored data on node-3/m)
     assert.equal(await treeOf(podman, 'data'), tree)

@@ -25,6 +25,12 @@ test('the examples of backups work', { skip }, async (t) => {
     if (id === 'BackupList')
       await eventually('the backups', async () => (await isIdle('db.1')) && isIdle('(swarm)'))
     if (id === 'BackupRun') await eventually('the first backup', () => isIdle('(swarm)'))
+    if (id === 'BackupRestoreSet')
+      await eventually(
+        'the restore',
+        async () => (await lab.state('db.1')).lastRestore?.recovery?.step === 'ended',
+      )
+    if (id === 'BackupRestoreLostPlan') await lab.run('skep volume restore db_data')
     if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
     if (id === 'BackupTakeOver')
       await eventually('the data', async () => (await lab.state('db.1')).lost.length === 0)

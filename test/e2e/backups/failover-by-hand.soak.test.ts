@@ -17,7 +17,7 @@ suite(
       host.cut('both')
       skepd.signal('SIGSTOP')
       await eventually('the remedy', async () =>
-        (await lab.run('skep status', 1)).includes('skep volume restore --lost'),
+        (await lab.run('skep status', 1)).includes('skep host rm --lost'),
       )
       assert.equal(await status(), 'running')
       const other = lab.hosts.host(host.number === 2 ? 3 : 2)
@@ -49,7 +49,7 @@ suite(
       )
       host.cut('both')
       await eventually('the remedy', async () =>
-        (await lab.run('skep status', 1)).includes('skep volume restore --lost'),
+        (await lab.run('skep status', 1)).includes('skep host rm --lost'),
       )
       const output = await lab.run('skep volume restore data', 1).finally(() => host.heal())
       t.diagnostic(output)

@@ -106,7 +106,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
     assert.match(output, /^Restored shop_dumps on node-1/m)
     assert.match(output, /still lacks shop_data, which has no backup/)
     const { input: status } = await statusWith(/volume shop_data is on node-2, which is down/)
-    assert.doesNotMatch(status, /skep volume restore/)
+    assert.doesNotMatch(status, /skep volume restore|host rm --lost/)
     assert.deepEqual(await lab.hosts.host(1).containersOf('shop_db'), [])
     await lab.follow('skep volume restore shop_dumps')
     assert.deepEqual(await rowsOn(1), ['saved', 'newer'])

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { OperationResponse } from '../../../src/routes/schema/long-operations.js'
 import type { DrainPlan } from '../../../src/routes/schema/placement.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
@@ -55,7 +56,11 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
   })
 
   await t.test('--move-data takes the volume from a node that is already drained', async () => {
-    const { moves } = JSON.parse(await drain('--move-data --dry-run --format json node-2')) as DrainPlan
+    const { stdout } = await skep(
+      cluster.node(1),
+      'drain --move-data --dry-run --format json node-2'.split(' '),
+    )
+    const { moves } = JSON.parse(stdout) as DrainPlan
     assert.deepEqual(
       moves[0]?.targets.map(({ hostname }) => hostname),
       ['node-3'],
@@ -85,8 +90,29 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
     await eventually('a good status', async () => (await skep(cluster.node(1), ['status'])).code === 0)
   })
 
+  await t.test('a program drains a node with its data by one call, and waits once', async () => {
+    await activate('node-3')
+    const { skepd } = cluster.node(1)
+    const started = await skepd.request('POST', '/skep/v1/nodes/node-2/drain?moveData=true')
+    const { operationId } = started.json() as { operationId: string }
+    const ended = await skepd.request('GET', `/skep/v1/operations/${operationId}?wait=true`)
+    const { state, message, childIds } = ended.json() as OperationResponse
+    assert.deepEqual([state, message, childIds.length], ['done', 'No task runs on node-2', 1])
+    assert.deepEqual([await running(2), await running(3)], [[], ['nginx', 'postgres']])
+    assert.match(
+      (await skep(cluster.node(1), ['operation', 'ls'])).stdout,
+      new RegExp(`^${operationId} +drain +node-2 +\\w.* done `, 'm'),
+    )
+    assert.match((await skep(cluster.node(1), ['audit'])).stdout, /drain node node-2 with its data/)
+
+    const refusal = await skepd.request('POST', '/skep/v1/nodes/node-3/drain')
+    assert.equal(refusal.status, 400)
+    assert.match(JSON.stringify(refusal.json()), /No other node can run web/)
+  })
+
   await t.test('--wait fails if the node cannot report the end of its tasks', async () => {
-    await cluster.takeDown(2)
-    assert.match(await drain('--wait node-2', 1), /node-2 is down, so nobody knows/)
+    await activate('node-2')
+    await cluster.takeDown(3)
+    assert.match(await drain('--wait node-3', 1), /node-3 is down, so nobody knows/)
   })
 })

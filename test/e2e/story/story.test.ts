@@ -137,6 +137,8 @@ suite('the story of a swarm', { skip }, () => {
     await lab.run('skep backup now shop')
     await lab.inTask('shop_app', `rm /uploads/*; psql -qc 'delete from documents'; ${upload('mistake')}`)
     await lab.run('skep volume restore shop')
+    const [, id] = /^(\w+) +restore-set .* done /m.exec(await lab.run('skep operation ls')) ?? assert.fail()
+    assert.match(await lab.run(`skep operation watch ${id}`), /All parts are restored/)
     await assertDocuments('contract invoice marker-row')
   })
 

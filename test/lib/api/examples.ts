@@ -22,7 +22,8 @@ export const words = (text: string): readonly string[] => text.trim().split(/\s+
 /** The operations that need restic, in the order in which they run. */
 export const backupSession = words(`
   BackupTargetSet BackupImageSet
-  BackupRunPlan BackupRun BackupList BackupSnapshotList BackupSetPlan BackupRestorePlan BackupRestoreVolumes BackupRestoreSwarm BackupTakeOver
+  BackupRunPlan BackupRun BackupList BackupSnapshotList BackupSetPlan BackupRestorePlan BackupRestoreVolumes BackupRestoreSet
+  BackupRestoreLostPlan BackupRestoreLost BackupRestoreSwarm BackupTakeOver
   BackupDrillRun BackupTargetDelete
 `)
 

@@ -99,12 +99,26 @@ export const backupPromises: readonly ProductPromise[] = [
         noticedBy: { file: 'sim/cluster/backup-volumes.test.ts', name: 'have every volume' },
       },
       {
+        name: 'a part of a set gets its files without the others',
+        edits: [
+          {
+            file: 'src/manager/transfer/volumes/move-step.ts',
+            text: 'return this.#update({ setAsideVolumes, awaitsSet: true, error: undefined })',
+            replacement: 'await this.#update({ error: undefined })',
+          },
+        ],
+        noticedBy: {
+          file: 'sim/cluster/operations.test.ts',
+          name: 'although their leader dies at each step',
+        },
+      },
+      {
         name: "the command restores only a stack's first service",
         edits: [
           {
             file: 'src/features/backups/cli/restore-volumes.ts',
-            text: 'of parts.entries()',
-            replacement: 'of parts.slice(0, 1).entries()',
+            text: 'const parts = groups.map(',
+            replacement: 'const parts = groups.slice(0, 1).map(',
           },
         ],
         noticedBy: {

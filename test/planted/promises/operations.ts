@@ -36,6 +36,34 @@ export const operationPromises: readonly ProductPromise[] = [
     ],
   },
   {
+    text: 'Long work goes on without its client, and ends done or undone',
+    page: 'docs/reference/operations.md',
+    faults: [
+      {
+        name: 'a node is drained although it has kept some data',
+        edits: [
+          {
+            file: 'src/manager/drain.ts',
+            text: 'plan.moves.length + plan.obstacles.length > 0',
+            replacement: 'false',
+          },
+        ],
+        noticedBy: { file: 'e2e/data/drain-data.test.ts', name: 'skep drain on simulated engines' },
+      },
+      {
+        name: 'a lost node is removed although its set has failed',
+        edits: [
+          {
+            file: 'src/features/backups/manager/restore-lost.ts',
+            text: 'failed.length > 0 || ',
+            replacement: '',
+          },
+        ],
+        noticedBy: { file: 'sim/cluster/operations.test.ts', name: 'a lost node stays if its set fails' },
+      },
+    ],
+  },
+  {
     text: 'An update loses no request',
     page: 'docs/updates.md',
     faults: [

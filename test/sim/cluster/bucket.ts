@@ -63,8 +63,10 @@ export class SimulatedBucket {
         )
     /** The containers, by their mounts, in which restic may pass the pipes of `prepareSave`. */
     const released = new WeakSet<object>()
-    return ({ path, password }, { taskMounts: mounts = [] }, _signal, work) =>
+    return ({ url, path: below, password }, { taskMounts: mounts = [] }, _signal, work) =>
       work(async (command, { signal, onOutput, onError }) => {
+        // Each new key has a directory of its own.
+        const path = [...(/key-\w+$/.exec(url) ?? []), below].join('/')
         const print = (line: string) => onOutput?.(`${line}\n`)
         const [verb = '', ...args] = command.filter((word) => !['restic', '--json'].includes(word))
         if (args.includes('echo >/proceed')) released.add(mounts)

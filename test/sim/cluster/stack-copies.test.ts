@@ -9,6 +9,7 @@ import { planStackCopy } from '../../../src/features/team/copies/plan.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { history, injectFault } from './failover-history.js'
 import type { FailoverShop } from './failover-shop.js'
+import { findBackupSet } from '../../../src/features/backups/manager/find-set.js'
 
 const name = 'staging'
 const terms = { id: name, original: 'shop', isSealed: true }
@@ -39,7 +40,11 @@ function readState({ cluster }: FailoverShop): string | undefined {
 async function requestCopy({ manager }: FailoverShop, lifetimeMs: number): Promise<void> {
   const { services } = renameDeployedStack(manager.view, terms)
   const request = { name, original: 'shop', isSealed: true, replace: true, untilMs: Infinity }
-  const { args } = await planStackCopy(manager, { ...request, lifetimeMs, services })
+  const { env, view, nodeId, getCallee, parts } = manager
+  const { args } = await planStackCopy(
+    { env, view, nodeId, getCallee, parts, findBackupSet },
+    { ...request, lifetimeMs, services },
+  )
   await manager.control.createStackCopy(args)
 }
 

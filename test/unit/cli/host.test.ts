@@ -398,6 +398,29 @@ describe('the plan of skep host rm', () => {
     )
   })
 
+  test('a lost manager is demoted before its data is restored, and the plan names what is lost', () => {
+    const restore = { hostname: 'h2', stops: [], jobs: [], warnings: ['db.1 loses what it wrote'] }
+    const lost = {
+      restores: [{ ...restore, replica: 'db.1', volumes: ['data'], restoredFrom: 'noon' }],
+      unsaved: [{ replica: 'cache.1', volume: 'cache' }],
+      warnings: [],
+      refusals: [],
+    }
+    const dead = node(1, 'manager', { isUp: false })
+    const others = [node(2, 'leader'), followers[1], node(4, 'worker')]
+    const withData = { host: 'no route', drain: { ...drain, removalRefusal: 'it has the only copy' } }
+    assert.match(plan(dead, others, withData).obstacles, /only copy. .*skep host rm --lost/)
+
+    const { kinds, notes, obstacles } = plan(dead, others, { ...withData, lost })
+    assert.deepEqual([kinds, obstacles], ['demote h1, promote h4, restore h1', ''])
+    assert.match(
+      notes,
+      /db.1 gets data from the backup of noon.*WARNING: db.1 loses.*WARNING: cache has no backup/,
+    )
+    assert.match(plan(dead, others, { lost }).obstacles, /still responds.*switch it off/)
+    assert.match(plan(leader, followers, { lost }).obstacles, /still responds.*Leave out --lost/)
+  })
+
   test('a worker that the swarm has refused is no successor', () => {
     const refused = node(4, 'worker', { promotion: 'refused' })
     assert.match(
@@ -435,7 +458,7 @@ describe('the plan of skep host rm', () => {
       [plan(leader, followers, { drain: { ...drain, obstacles } }), /data of db\.1: no room/],
       [
         plan({ ...leader, isUp: false }, followers, { drain: { ...drain, removalRefusal: 'data' } }),
-        /^data$/,
+        /^data. To restore it .*host rm --lost host-1'$/,
       ],
       [plan(leader, followers, { drain: { ...drain, tasks } }), /web\.1 can run nowhere else/],
     ] as const

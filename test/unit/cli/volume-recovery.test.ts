@@ -14,12 +14,22 @@ const cases = [
 
 for (const [name, states, code, complaint] of cases) {
   test(`a restore exits with ${code} after ${name}`, async (t) => {
-    const replies = states.map((state) =>
-      replyTo('GET /skep/v1/volume-moves/{id}', { state: 'done', recovery: { replica: 'db.1', ...state } }),
+    const steps = { starting: 'starting', saving: 'finishing', deferred: 'waiting', ended: 'ended' } as const
+    const replies: unknown[] = states.map((state) =>
+      replyTo('GET /skep/v1/operations/{id}', {
+        state: state.step === 'ended' ? 'done' : 'running',
+        step: steps[state.step],
+        ...(state === crash && { obstacle: crash.obstacle }),
+      }),
     )
+    const recovery = { replica: 'db.1', ...states.at(-1) }
+    replies.push(replyTo('GET /skep/v1/volume-moves/{id}', { state: 'done', recovery }))
     t.mock.method(DaemonClient.prototype, 'json', () => Promise.resolve(replies.shift()))
     const error = t.mock.method(console, 'error', () => undefined)
-    assert.equal(await followRecoveries(new DaemonClient('unix:///unused.sock'), ['id'], 'json', 300), code)
+    assert.equal(
+      await followRecoveries(new DaemonClient('unix:///unused.sock'), ['id'], { patience: 1 }),
+      code,
+    )
     assert.match(error.mock.calls.map((call) => String(call.arguments[0])).join(), complaint)
     assert.deepEqual(replies, [])
   })

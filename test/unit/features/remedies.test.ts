@@ -142,6 +142,8 @@ function writeTroubles(tx: Tx, name: string): void {
   })
   addService('drilled', { Labels: { 'skep.drill.check': name } })
   tx.create('drills', { id: name, scheduledAfterMs: 0, failure: { atMs: 0, error: name, lastLines: [] } })
+  const status = { state: 'running', step: 'waiting', message: '', obstacle: name } as const
+  tx.create('operations', { id: 'set', kind: 'restore-set', subject: name, childIds: [], status })
   const move = { from: up, to: down, replace: false, totalBytes: 0, copiedBytes: 0, error: name }
   for (const state of ['copying', 'failed', 'done'] satisfies VolumeMove['state'][]) {
     const volumes = [name + state]
@@ -252,7 +254,7 @@ const commandsOfKinds: Readonly<Record<RemedyKind, RegExp>> = {
   'stack-rollback': /^skep rollback /,
   run: /^skep run (?!--replace)/,
   backup: /^skep backup now /,
-  restore: /^skep volume restore /,
+  restore: /^skep (volume restore|host rm --lost) /,
 }
 
 test('each remedy has the kind of its command', async () => {

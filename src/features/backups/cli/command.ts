@@ -12,17 +12,14 @@ import { formatAge, timeText } from '../../../cli/times.js'
 import { formatOption, hostOption, printAs } from '../../../cli/flags.js'
 import { formatRunCells, runHeadings } from '../../../cli/run-text.js'
 import { formatTable } from '../../../cli/table.js'
-import { readWithRetries } from '../../../cli/volume/move.js'
+import { progressLine, readWithRetries, watchOperation } from '../../../cli/operations/watch.js'
+import { getOperationId } from '../../../model/operations/operations.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { backUpToFile } from './file.js'
 import { findSavedData } from './saved-data.js'
 import { credentialsOption, imageOption, setTarget } from './target.js'
-import { statusLine } from '../../../cli/progress-view.js'
-import { pause } from '../../../cli/env.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
 import { connect } from '../../../cli/target.js'
-
-const pollMs = 200
 
 export const backupCommand = new Command('backup')
   .description(
@@ -83,7 +80,7 @@ recovery drill, because the original would then restore the drill's data.`,
     const saving = backups.flatMap(({ lastRestore }) =>
       lastRestore?.recovery?.step === 'saving' ? lastRestore.id : [],
     )
-    if ((await followRecoveries(client, saving, 'text')) !== 0) process.exitCode = 1
+    if ((await followRecoveries(client, saving)) !== 0) process.exitCode = 1
   })
 
 backupCommand
@@ -196,23 +193,22 @@ async function watchSwarm(client: DaemonClient): Promise<void> {
 
 /** Shows the progress of requested backups until all have ended, and then their results. */
 async function watch(client: DaemonClient, names: readonly string[]): Promise<void> {
-  const show = backupCommand.opts().format === 'text' ? statusLine(process.stdout) : () => undefined
-  for (;;) {
-    const response = await readWithRetries(() => call(client, 'GET /skep/v1/backups'), show)
-    const scheduled = response.backups.filter(({ schedule }) => schedule !== '')
-    const watched = names.map((name) => findBackupState(scheduled, name))
-    const backups = scheduled.filter((backup) => watched.includes(backup))
-    const busy = backups.filter(({ activity }) => activity !== 'idle')
-    show(busy.map((backup) => `${backup.name}: ${activityText(backup)}`).join(', '))
-    if (busy.length === 0) {
-      print({ ...response, backups }, stateTable(backups))
-      if (backups.length < names.length)
-        throw new Error('a backup was cancelled, because its label or the target is gone')
-      if (backups.some(({ problem }) => problem !== '')) process.exitCode = 1
-      return
-    }
-    await pause(pollMs)
-  }
+  const show = progressLine()
+  for (const name of names) await watchOperation(client, getOperationId('backup', name), show)
+  const response = await readWithRetries(() => call(client, 'GET /skep/v1/backups'))
+  const scheduled = response.backups.filter(({ schedule }) => schedule !== '')
+  const watched = names.map((name) => findBackupState(scheduled, name))
+  const backups = scheduled.filter((backup) => watched.includes(backup))
+  // Another replica may have taken a backup over, and the end of one may have requested the next.
+  if (backups.some(({ activity }) => activity !== 'idle'))
+    return watch(
+      client,
+      names.map((name, index) => watched[index]?.name ?? name),
+    )
+  print({ ...response, backups }, stateTable(backups))
+  if (backups.length < names.length)
+    throw new Error('a backup was cancelled, because its label or the target is gone')
+  if (backups.some(({ problem }) => problem !== '')) process.exitCode = 1
 }
 
 async function run(wanted: string, { check }: { readonly check: boolean }): Promise<void> {

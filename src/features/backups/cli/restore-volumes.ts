@@ -2,14 +2,14 @@
 
 import { Command, Option } from 'commander'
 import { call } from '../../../routes/call.js'
-import { agrees } from '../../../cli/ask.js'
+import type { RestorePlan } from '../../../routes/schema/backups.js'
 import { mustKnowNodes, shortPaths } from '../../../cli/names/index.js'
+import { setOutcome } from '../../../cli/outcome.js'
 import { timeOrDay } from '../../../cli/times.js'
 import { volumeCommand } from '../../../cli/volume/command.js'
-import { followMove } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
-import { restoreLostData } from '../../../cli/volume/restore-lost.js'
-import { chooseSet } from '../../../cli/volume/restore-set.js'
+import { askToRerun, followLostRestore } from '../../../cli/volume/restore-lost.js'
+import { restoreParts, type RestorePart, type RestoreSettings } from './restore-set.js'
 import { type DaemonClient, tolerating } from '../../../client/daemon-client.js'
 import { findSavedData } from './saved-data.js'
 import { connect } from '../../../cli/target.js'
@@ -18,7 +18,8 @@ export const restoreVolumesCommand = new Command('restore')
   .summary('Restore volumes from their backup')
   .description(
     `Fetches and verifies the files, stops the tasks, and starts them on these files. The replaced files stay under another
-name. A service or a stack stands for all its data. Skep chooses backups that belong together.`,
+name. A service or a stack stands for all its data. Skep restores backups that belong together,
+all or none, even if this command ends.`,
   )
   .argument('[VOLUME|SERVICE|STACK...]')
   .option(
@@ -56,10 +57,9 @@ interface RestoreOptions {
   readonly as: string
   readonly replica: string
   readonly replace?: boolean
-  readonly format: 'text' | 'json'
 }
 
-/** Restores the named data, one replica at a time, and stops at the first failure. @returns the exit code. */
+/** Restores the named data as one set. @returns the exit code. */
 async function restoreNamed(
   api: DaemonClient,
   wanted: readonly string[],
@@ -71,54 +71,42 @@ async function restoreNamed(
     throw new Error(
       `--as and --replica need the data of one replica: choose among ${groups.flat().map(short).join(', ')}`,
     )
-  const done: string[] = []
-  const parts = await chooseSet(
-    api,
-    groups.map((volumes) => ({ volumes, replica })),
-    options.at,
-  )
-  for (const [index, { volumes, ...part }] of parts.entries()) {
-    if (parts.length > 1)
-      console.error(`Part ${index + 1} of ${parts.length}: ${volumes.map(short).join(', ')}`)
-    if ((await restore(api, volumes, { ...options, ...part }, done)) !== 0) return 1
+  const parts = groups.map((volumes) => ({ volumes, replica }))
+  const { at, node, as, replace } = options
+  const settings = { at, node, as, replace }
+  const rerunsJobs =
+    process.stdin.isTTY && as === '' && (await askToRerun(await planParts(api, parts, settings)))
+  const moveIds = await restoreParts(api, parts, { ...settings, rerunsJobs })
+  return moveIds === undefined ? 1 : followRecoveries(api, moveIds)
+}
+
+async function planParts(api: DaemonClient, wanted: readonly RestorePart[], settings: RestoreSettings) {
+  const set = { json: { parts: wanted, at: settings.at } }
+  const parts = wanted.length > 1 ? (await call(api, 'POST /skep/v1/backups/set/plan', set)).parts : wanted
+  const plans: RestorePlan[] = []
+  for (const part of parts) {
+    // The dry run fails with 409 if a restore is already running. The real request then follows that restore, or
+    // explains the conflict.
+    const json = { ...settings, ...part }
+    const plan = await tolerating([409], call(api, 'POST /skep/v1/backups/restore-volumes/plan', { json }))
+    if (plan !== undefined) plans.push(plan)
   }
-  return followRecoveries(api, done, options.format)
+  return plans
 }
 
-/**
- * Asks the leader to restore volumes of one replica, and shows the progress. The restore runs as a volume move.
- * @param moveIds the ID of that move is appended to this list.
- * @returns the exit code.
- */
-async function restore(
-  client: DaemonClient,
-  names: readonly string[],
-  { format, at, node, as, replica, replace }: RestoreOptions,
-  moveIds: string[],
-): Promise<number> {
-  const request = { volumes: names, at, node, as, replica, replace }
-  // The dry run lists the jobs, such as migrations, that ran after the backup. It fails with 409 if a restore is
-  // already running. The request below then follows that restore, or explains the conflict.
-  const plan =
-    process.stdin.isTTY && as === ''
-      ? await tolerating([409], call(client, 'POST /skep/v1/backups/restore-volumes/plan', { json: request }))
-      : undefined
-  const jobs = plan?.jobs ?? []
-  const question = `The backup lacks the work of ${jobs.join(' and ')}. Answer no if that work is what you want to undo.\nRepeat it on the restored data?`
-  const json = { ...request, ...(jobs.length > 0 && { rerunsJobs: await agrees(question) }) }
-  const started = await call(client, 'POST /skep/v1/backups/restore-volumes', { json })
-  moveIds.push(started.id)
-  return followMove(client, started, format)
-}
-
-/** Restores all data that was lost with its node, replica by replica. @returns the exit code. */
-export async function restoreLost(client: DaemonClient, options: RestoreOptions): Promise<number> {
-  const done: string[] = []
-  const { count, isComplete } = await restoreLostData(
-    client,
-    ({ volumes, ...part }) => restore(client, volumes, { ...options, ...part }, done),
-    options.at,
-  )
-  if (count === 0) console.error(nothingRestored)
-  return isComplete ? followRecoveries(client, done, options.format) : 1
+/** Restores all data that was lost with its node, stack by stack. @returns the exit code. */
+export async function restoreLost(api: DaemonClient, options: RestoreOptions): Promise<number> {
+  const { at, node, replace = false } = options
+  const json = { at, node, replace }
+  const plan = process.stdin.isTTY
+    ? await call(api, 'POST /skep/v1/backups/restore-lost/plan', { json })
+    : undefined
+  const rerunsJobs = await askToRerun(plan?.restores ?? [])
+  const started = await call(api, 'POST /skep/v1/backups/restore-lost', { json: { ...json, rerunsJobs } })
+  setOutcome(started)
+  const { operation, moveIds } = await followLostRestore(api, started.operationId)
+  setOutcome(operation)
+  if (operation.state !== 'done') return 1
+  if (moveIds.length === 0) console.error(nothingRestored)
+  return followRecoveries(api, moveIds)
 }

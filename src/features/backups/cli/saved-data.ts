@@ -1,6 +1,6 @@
 import { call, type Api } from '../../../routes/call.js'
 import { findData, findCurrentProject } from '../../../cli/names/index.js'
-import { isInTarget } from '../../../cli/volume/restore-lost.js'
+import { tolerating } from '../../../client/daemon-client.js'
 import { groupBy } from '../../../env/group-by.js'
 
 /**
@@ -38,4 +38,11 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
     groups: [...groupBy([...new Set(names)], findReplica).values()],
     replica: backups.some(({ name }) => name === own) ? own : replica,
   }
+}
+
+/** Whether the backup target has a snapshot of a volume or path. @throws if the target cannot be read. */
+async function isInTarget(api: Api, name: string, replica: string): Promise<boolean> {
+  const query = { volume: name, replica }
+  const response = await tolerating([404], call(api, 'GET /skep/v1/backups/snapshots', { query }))
+  return response !== undefined && response.snapshots.length > 0
 }

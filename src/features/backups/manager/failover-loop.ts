@@ -10,8 +10,8 @@ import type { ManagerContext } from '../../../manager/part.js'
 import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { MoveStep } from '../../../manager/transfer/volumes/move-step.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
-import { getHostname, type BackupJob, type Node } from '../../../model/objects.js'
-import type { Tx } from '../../../store/store.js'
+import { getHostname, type BackupJob, type LocalVolume, type Node } from '../../../model/objects.js'
+import type { Tx, View } from '../../../store/store.js'
 import { backupCalls } from '../calls.js'
 import {
   listFailoverCandidates,
@@ -22,6 +22,9 @@ import {
 } from './failover.js'
 import { wantedLeases } from './leases.js'
 import { listRestoreAttempts, createRestore } from './writes.js'
+import { clusterVersion, operationsFeature } from '../../../model/cluster/cluster-version.js'
+import { chooseFailoverParts, listSetMembers, type FailoverPart } from './failover-set.js'
+import { createRestoreSet } from './restore-set.js'
 
 const recheckMs = 5000
 const preflightEveryMs = 30_000
@@ -122,20 +125,22 @@ export function createFailoverLoop(manager: ManagerContext): LoopFactory {
       }
     }
 
-    /** Begins a replica's restore if it is due. @returns the obstacle, if there is one. */
-    async function tryFailover(plan: FailoverPlan): Promise<string | undefined> {
-      const { env, store, view } = manager
+    /** Decides whether a replica's restore must begin now. If not, there may be an obstacle. */
+    function assess(plan: FailoverPlan): { readonly isDue?: true; readonly obstacle?: string } {
+      const { env, view } = manager
       const node = view.nodes.get(plan.nodeId)
       const outage = outages.get(plan.nodeId)
       const nowMs = env.monotonicMs()
       if (node === undefined)
-        return `${plan.hostname} was removed, so Skep cannot check that its host is silent`
+        return { obstacle: `${plan.hostname} was removed, so Skep cannot check that its host is silent` }
       if (outage === undefined || plan.copies.some(({ source }) => findActiveMove(view, source)?.restore))
-        return undefined
+        return {}
       if (nowMs - outage.respondedAtMs < aliveMs)
-        return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
+        return {
+          obstacle: `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`,
+        }
       const obstacle = findFailoverObstacle(view, plan, node)
-      if (obstacle !== undefined) return obstacle
+      if (obstacle !== undefined) return { obstacle }
       const tried = plan.copies.flatMap((copy) => listRestoreAttempts(view, copy)).map(({ to }) => to.nodeId)
       const hasUntried = listFailoverCandidates(view, plan).some(({ id }) => !tried.includes(id))
       const dueAtMs = Math.max(
@@ -144,40 +149,70 @@ export function createFailoverLoop(manager: ManagerContext): LoopFactory {
       )
       if (nowMs < dueAtMs) {
         queue.addAfter(wholeCluster, dueAtMs - nowMs)
-        return undefined
+        return {}
       }
       // Wait until the backups have been listed, because an earlier leader may have died before recording the newest.
       if (plan.copies.some((copy) => awaitsCatalogue(view, copy)))
-        return 'the leader cannot list its backups yet, so check the backup target'
+        return { obstacle: 'the leader cannot list its backups yet, so check the backup target' }
+      return { isDue: true }
+    }
+
+    /** Begins a replica's restore if it is due, with the due members of its set. @returns the obstacle, if any. */
+    async function tryFailover(
+      plan: FailoverPlan,
+      plans: readonly FailoverPlan[],
+    ): Promise<string | undefined> {
+      const { env, store } = manager
+      const { isDue, obstacle } = assess(plan)
+      if (!isDue) return obstacle
+      const lost = plans.filter((other) => outages.has(other.nodeId) && isStillLost(manager.view, other))
+      const members = listSetMembers(
+        lost.filter((other) => assess(other).obstacle === undefined),
+        plan,
+      )
+      let parts: readonly FailoverPart[]
       try {
-        await store.update((tx) => begin(tx, plan, outage))
+        // Listing the backups takes time, in which a host may have responded.
+        parts = (await chooseFailoverParts(manager, members)).filter((part) => assess(part.plan).isDue)
+        await store.update((tx) => begin(tx, parts))
       } catch (error) {
         if (error instanceof SwarmError) return error.message
         throw error
       }
-      outage.triedAtMs.set(plan.id, nowMs)
-      env.log.warn(
-        { replica: plan.id, node: plan.hostname },
-        'failing over: restoring the last backup on another node',
-      )
+      const nowMs = env.monotonicMs()
+      for (const { id, nodeId, hostname } of parts.map((part) => part.plan)) {
+        outages.get(nodeId)?.triedAtMs.set(id, nowMs)
+        env.log.warn(
+          { replica: id, node: hostname },
+          'failing over: restoring the last backup on another node',
+        )
+      }
       return undefined
     }
 
-    /** @throws {SwarmError} as `createRestore`. */
-    function begin(tx: Tx, plan: FailoverPlan, outage: Outage): void {
-      const { id: replica, copies, nodeId } = plan
-      const { repository = '', last } = tx.backups.get(replica) ?? {}
-      const { sinceMs: downSinceMs = 0 } = tx.nodes.get(nodeId)?.status ?? {}
-      const hasChanged = copies.some(
-        ({ id }) => !tx.localVolumes.get(id)?.users.includes(replica) || !tx.localVolumes.get(id)?.lease,
+    /** Whether a replica's data is still leased on its node, and that node is in the outage that this leader watches. */
+    function isStillLost(view: View, { id: replica, copies, nodeId }: FailoverPlan): boolean {
+      const { sinceMs: downSinceMs = 0 } = view.nodes.get(nodeId)?.status ?? {}
+      const isHeld = (copy: LocalVolume | undefined) => copy?.lease && copy.users.includes(replica)
+      return (
+        downSinceMs === outages.get(nodeId)?.id && copies.every(({ id }) => isHeld(view.localVolumes.get(id)))
       )
-      if (downSinceMs !== outage.id || hasChanged || last?.snapshot === undefined)
+    }
+
+    /** @throws {SwarmError} as `createRestore`. */
+    function begin(tx: Tx, chosen: readonly FailoverPart[]): void {
+      const { env } = manager
+      if (!chosen.every(({ plan }) => isStillLost(tx, plan)))
         throw wrongState('its node or its data has just changed')
-      const { id, generation, atMs, clusterMs } = last.snapshot
-      const snapshot = { repository, generation, id, atMs, clusterMs, bytes: last.bytes }
-      const args = { names: copies.map(({ source }) => source), as: '', node: '', replica, snapshot }
-      const move = createRestore(manager.env, tx, { ...args, rerunsJobs: true })
-      tx.update('volumeMoves', move.id, { failover: true })
+      const parts = chosen.map(({ plan: { id: replica, copies }, snapshot }) => {
+        const names = copies.map(({ source }) => source)
+        return { names, as: '', node: '', replica, snapshot, rerunsJobs: true }
+      })
+      const moveIds =
+        parts.length > 1 && clusterVersion(tx) >= operationsFeature.since
+          ? createRestoreSet(env, tx, { parts }).moveIds
+          : parts.map((part) => createRestore(env, tx, part).id)
+      for (const id of moveIds) tx.update('volumeMoves', id, { failover: true })
     }
 
     return {
@@ -216,7 +251,7 @@ export function createFailoverLoop(manager: ManagerContext): LoopFactory {
         await work.end()
         for (const plan of plans)
           await work.tryKey(queue, plan.id, async () => {
-            const failoverObstacle = await tryFailover(plan)
+            const failoverObstacle = await tryFailover(plan, plans)
             const job = view.backups.get(plan.id)
             if (job === undefined) return
             const unready = findUnreadyReason(plan, job)

@@ -2,7 +2,8 @@
 import { skipFailing } from '../../../env/error-boundary.js'
 import { mapLimit } from '../../../env/map-limit.js'
 import { isRestorable } from '../../../manager/data/copies.js'
-import type { ManagerPart } from '../../../manager/part.js'
+import type { ManagerContext } from '../../../manager/part.js'
+import type { BackupSet } from '../../../model/backups/backup-sets.js'
 import { isLeftOut, repositoryAccess, snapshotPath } from '../../../model/backups/backups.js'
 import type { VolumeRestore } from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -18,7 +19,7 @@ import { chooseSet } from './sets.js'
 const listingsAtOnce = 2
 
 /** Some volumes and host paths that one job saves. */
-interface Wanted {
+export interface Wanted {
   readonly job: JobName
   readonly names: readonly string[]
 }
@@ -60,9 +61,8 @@ export async function describeSnapshot(
   return { repository, generation, id, atMs, bytes }
 }
 
-export const findBackupSet: NonNullable<ManagerPart['findBackupSet']> = async (manager, stack, untilMs) => {
-  const { env, view, nodeId, getCallee } = manager
-  requireTarget(view)
+/** Lists a stack's data, and those parts of it that have backups. */
+export function listStackData(view: View, stack: string) {
   // A job that has lost its label keeps its old backups. So one that still runs goes first, if they share a volume.
   const lastSuccessMs = (replica: string) => view.backups.get(replica)?.last?.atMs ?? 0
   const data = listHeldData(view, skipFailing)
@@ -77,6 +77,22 @@ export const findBackupSet: NonNullable<ManagerPart['findBackupSet']> = async (m
     for (const name of names) taken.add(name)
     return job === undefined || names.length === 0 ? [] : { job, names }
   })
+  return { data, wanted }
+}
+
+/**
+ * Chooses the newest backups of a stack that belong together.
+ * @param untilMs Infinity if the user has named no time.
+ * @throws {SwarmError} if the swarm has no target, or cannot read it.
+ */
+export async function findBackupSet(
+  manager: Pick<ManagerContext, 'env' | 'view' | 'nodeId' | 'getCallee'>,
+  stack: string,
+  untilMs: number,
+): Promise<BackupSet> {
+  const { env, view, nodeId, getCallee } = manager
+  requireTarget(view)
+  const { data, wanted } = listStackData(view, stack)
   const callee = getCallee(nodeId)
   const { members, warnings } = await findSet(view, callee, wanted, { untilMs, nowMs: env.nowMs() })
   const described = mapLimit(members, listingsAtOnce, async (member) => ({

@@ -10,7 +10,6 @@ import { createCatalogueLoop } from './catalogue.js'
 import { createFailoverLoop } from './failover-loop.js'
 import { findFailoverProblems } from './failover-problems.js'
 import { fetchFiles } from './fetch-files.js'
-import { findBackupSet } from './find-set.js'
 import { backupKeyPart } from './keys.js'
 import { createLeaseLoop, renewLeases } from './leases.js'
 import { checkLiveBackup, findLiveDatabaseWarnings } from './live-databases.js'
@@ -23,6 +22,9 @@ import {
 import { restoreLoop } from './restore-loop.js'
 import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 import { writeOrPreview } from '../../../manager/control/dry-run.js'
+import { backupKind, recoveryKind } from './operations.js'
+import { createLostRestore, restoreLostKind } from './restore-lost.js'
+import { createRestoreSet, restoreSetKind } from './restore-set.js'
 
 /** The manager's side of backups: its control loops, RPC handlers, store writes and findings for `skep status`. */
 export const backupsOnManager: ManagerPart = {
@@ -50,7 +52,10 @@ export const backupsOnManager: ManagerPart = {
     },
     startBackup: (args) => writeOrPreview(context, args.dryRun, (tx) => startBackup(tx, args)),
     restoreVolume: (args) => context.store.update((tx) => createRestore(context.env, tx, args)),
+    restoreLostData: (args) => context.store.update((tx) => createLostRestore(context.env, tx, args)),
+    restoreSet: (args) => context.store.update((tx) => createRestoreSet(context.env, tx, args)),
   }),
+  operationKinds: [backupKind, recoveryKind, restoreSetKind, restoreLostKind],
   findInSwarm: (facts) => {
     const { problems, warnings, recoveries } = findFailoverProblems(facts)
     return {
@@ -66,6 +71,5 @@ export const backupsOnManager: ManagerPart = {
     }
   },
   fetchFiles,
-  findBackupSet,
   ...backupKeyPart,
 }

@@ -171,7 +171,7 @@ export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string
     return { id: running.id }
   const move = planRestore(tx, args, tx.clusterMs)
   const outage = describeOutage(tx, move)
-  return createMove(tx, { id: newId(env), ...move, ...(outage && { outage }) })
+  return createMove(tx, { id: newId(env), author: args.author, ...move, ...(outage && { outage }) })
 }
 
 /**
@@ -256,6 +256,12 @@ function labelsOfPlainVolume(view: View, replica: string, name: string): Readonl
   )`volume ${name} has driver options, so Skep cannot replace it: restore it with ${option('as')}, copy the files into a volume ${name} with these options, and run 'skep volume use'`
 }
 
+/** Whether another restore, such as an earlier part of the same set, is bringing this data to a node. */
+function isArriving(view: View, { source, nodeId }: LocalVolume, targetId: string): boolean {
+  const move = findActiveMove(view, source)
+  return move?.restore !== undefined && move.from.nodeId === nodeId && move.to.nodeId === targetId
+}
+
 /** Refuses to spread a replica's data over several nodes, where its task could not start. */
 function checkWholeReplica(
   view: View,
@@ -269,7 +275,7 @@ function checkWholeReplica(
     throw wrongState(`${volumeKey(apart)} is on another node than ${source.source}: restore each alone`)
   if (source.nodeId === target.id) return
   const left = (listReplicaData(view).find((data) => data.replica === replica)?.copies ?? []).filter(
-    (copy) => copy.nodeId === source.nodeId && !used.includes(copy),
+    (copy) => copy.nodeId === source.nodeId && !used.includes(copy) && !isArriving(view, copy, target.id),
   )
   const need = `${replica} needs all its data on ${getHostname(target)}`
   const saved = left.flatMap((copy) => (isRestorable(view, replica, copy) ? copy.source : []))
@@ -367,7 +373,11 @@ function chooseNode(
   const healthy = fitting.filter(({ id, diskPressure }) => diskPressure === undefined && !cutOff.includes(id))
   const stackNodeIds = findStackNodes(view, findReplicaService(view, replica))
   const node =
-    fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
+    fitting.find(({ id }) =>
+      view.localVolumes
+        .by('replica', replica)
+        .some((copy) => copy.nodeId === id || isArriving(view, copy, id)),
+    ) ??
     fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
     healthy.find((node) => getHostname(node) === (used ?? view.backups.get(replica)?.last)?.hostname) ??
     healthy.find(({ id }) => stackNodeIds?.has(id)) ??

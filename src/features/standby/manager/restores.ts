@@ -49,7 +49,7 @@ function findObstacle(view: View, move: VolumeMove): string | undefined {
   return `${id}.${standby.slot} is now the standby, so clients would not see the restored files: restore ${id} again`
 }
 
-/** See `ManagerPart.admitRestore`. */
+/** See `ControlPart.admitRestore`. */
 export function admitRestore(tx: Tx, move: VolumeMove): void {
   const obstacle = findObstacle(tx, move)
   if (obstacle !== undefined) throw wrongState(obstacle)

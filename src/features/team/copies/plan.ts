@@ -20,8 +20,11 @@ import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import { matchVolumes, type MatchedRestore } from './match-volumes.js'
 import { checkStackCopy } from './writes.js'
 import { sumBytes } from './figures.js'
+import type { findBackupSet } from '../../backups/manager/find-set.js'
 
-export type PlanContext = Pick<ManagerContext, 'env' | 'view' | 'nodeId' | 'getCallee' | 'parts'>
+export type PlanContext = Pick<ManagerContext, 'env' | 'view' | 'nodeId' | 'getCallee' | 'parts'> & {
+  readonly findBackupSet: typeof findBackupSet
+}
 
 export interface CopyRequest extends Omit<WriteArgs<'createStackCopy'>, 'restores'> {
   /** The services that will run on the data. */
@@ -72,8 +75,7 @@ async function findSet(
   untilMs: number,
   mayRead: CopyRequest['mayRead'],
 ): Promise<BackupSet> {
-  const findBackupSet = planner.parts.find((part) => part.findBackupSet)?.findBackupSet
-  if (findBackupSet === undefined) throw wrongState('this build of skepd cannot read backups')
+  const { findBackupSet } = planner
   if (mayRead === undefined) return findBackupSet(planner, original, untilMs)
   const set = await findBackupSet(planner, original, untilMs).catch((cause: unknown) => {
     // The error may name the backup target, which only administrators see.

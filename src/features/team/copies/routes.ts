@@ -44,8 +44,9 @@ export function registerStackCopyRoutes(app: FastifyInstance, context: RouteCont
       import('./plan.js'),
       import('./deployed.js'),
     ])
+    const { findBackupSet } = await import('../../backups/manager/find-set.js')
     return planStackCopy(
-      { env, view, parts, nodeId, getCallee: (id) => access.getCallee(id) },
+      { env, view, parts, nodeId, findBackupSet, getCallee: (id) => access.getCallee(id) },
       {
         ...terms,
         name,

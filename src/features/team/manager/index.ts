@@ -8,9 +8,15 @@ import { createDrillLoop } from '../drills/drill-loop.js'
 import { findDrillProblems } from '../drills/problems.js'
 import { startDrill } from '../drills/requests.js'
 import { changeVariables } from '../variables/write.js'
+import { copyKind, drillKind } from './operations.js'
+import { findBackupSet } from '../../backups/manager/find-set.js'
 
 export const teamOnManager: ManagerPart = {
-  loops: (manager) => [createStackCopyLoop(manager), createDrillLoop(manager)],
+  loops(manager) {
+    const { env, store, view, nodeId, getCallee, parts } = manager
+    const context = { env, store, view, nodeId, getCallee, parts, findBackupSet }
+    return [createStackCopyLoop(manager), createDrillLoop(context)]
+  },
   writes: ({ env, store }) => ({
     changeVariables: (args) => store.update((tx) => changeVariables(tx, args)),
     createStackCopy: (args) => store.update((tx) => createStackCopy(env, tx, args)),
@@ -20,6 +26,7 @@ export const teamOnManager: ManagerPart = {
     admitToStackCopy(tx, service, before)
     checkDrillLabels(service.spec)
   },
+  operationKinds: [copyKind, drillKind],
   findInSwarm: ({ view }) => ({ problems: findDrillProblems(view) }),
   adaptStack: adaptToStackCopy,
   assumeStackCopy,

@@ -62,7 +62,7 @@ const transferLimits: TransferLimits = { maxConcurrent: 4, waitPerTransferMs: 0 
 export interface MoverContext extends SuccessorContext {
   readonly store: TimedView & { update(change: (tx: Tx) => void): Promise<void> }
   readonly fetchFiles?: FetchFiles | undefined
-  /** See `ManagerPart.admitRestore`. */
+  /** See `ControlPart.admitRestore`. */
   readonly admitRestore?: ((tx: Tx, move: VolumeMove) => void) | undefined
 }
 
@@ -102,6 +102,7 @@ export class MoveStep {
   async run(ageMs: number): Promise<void> {
     const move = this.#move
     if (hasEnded(move)) return this.#cleanUp()
+    if (move.awaitsSet) return
     try {
       if (move.state === 'installing') await this.#install()
       else await awaitWithinTimeLimit(this.#context.env, this.#advance(), ageMs)
@@ -130,7 +131,7 @@ export class MoveStep {
     const isOwnNode = ({ nodeId }: NodeRef) => nodeId === from.nodeId || nodeId === to.nodeId
     const earlier = view.volumeMoves
       .list()
-      .filter((other) => !hasEnded(other) && isEarlier(other))
+      .filter((other) => !hasEnded(other) && !other.awaitsSet && isEarlier(other))
       .filter((other) => isOwnNode(other.from) || isOwnNode(other.to))
       .map((other) => ({ owner: findMoveOwner(view, other), ageMs: 0 }))
     if (!mayStartTransfer(transferLimits, earlier, findMoveOwner(view, this.#move)))
@@ -210,9 +211,9 @@ export class MoveStep {
       await this.#checkTarget({ moveId, name, labels, replace, size })
     }
     await this.#prepareSuccessors()
-    await this.#write((tx) =>
-      lockVolumes(tx, tx.update('volumeMoves', moveId, { copiedBytes: bytes, totalBytes: bytes })),
-    )
+    const copied = { copiedBytes: bytes, totalBytes: bytes }
+    if (this.#move.setId !== undefined) return this.#update({ ...copied, awaitsSet: true, error: undefined })
+    await this.#write((tx) => lockVolumes(tx, tx.update('volumeMoves', moveId, copied)))
   }
 
   #prepareSuccessors(): Promise<void> {
@@ -356,6 +357,8 @@ export class MoveStep {
       const { setAside } = await this.#call(to, volumeCalls.install, args)
       if (setAside !== undefined) setAsideVolumes.push(setAside)
     }
+    if (this.#move.setId !== undefined)
+      return this.#update({ setAsideVolumes, awaitsSet: true, error: undefined })
     await this.#write((tx) => {
       if (this.#move.restore !== undefined) this.#context.admitRestore?.(tx, this.#move)
       completeMove(tx, this.#move, setAsideVolumes)

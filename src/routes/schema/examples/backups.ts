@@ -67,6 +67,16 @@ export const backupExamples: Examples = {
     body: { volumes: ['db_data'] },
     response: { ...aMove, to: aMove.from, restoredFrom: at('09:30:02') },
   },
+  BackupRestoreSet: {
+    body: { parts: [{ volumes: ['db_data'] }] },
+    response: {
+      operationId: 'w8c2n5r1k7d4x9m3q6v0t2hzb',
+      restores: [{ ...aMove, to: aMove.from, restoredFrom: at('09:30:02') }],
+      warnings: [],
+    },
+  },
+  BackupRestoreLostPlan: { body: {}, response: { restores: [], unsaved: [], warnings: [], refusals: [] } },
+  BackupRestoreLost: { body: {}, response: { operationId: 'r5t8b3m6w1k9c4x7q2v0n2hzd' } },
   BackupRestoreSwarm: { body: target, response: aManifest },
   BackupTakeOver: {},
   BackupTargetDelete: {},

@@ -11,6 +11,7 @@ import { serviceExamples } from './services.js'
 import { skepExamples } from './skep.js'
 import { systemExamples } from './system.js'
 import { volumeExamples } from './volumes.js'
+import { operationExamples } from './long-operations.js'
 
 export const examples: Examples = {
   ...swarmExamples,
@@ -20,6 +21,7 @@ export const examples: Examples = {
   ...volumeExamples,
   ...systemExamples,
   ...skepExamples,
+  ...operationExamples,
   ...planExamples,
   ...accessExamples,
   ...backupExamples,

@@ -419,6 +419,11 @@ export const skepExamples: Examples = {
       obstacles: [],
     },
   },
+  NodeDrain: {
+    id: 'node-2',
+    query: { moveData: true },
+    response: { operationId: 'k4m7q2x9c5v1n8d3r6w0t2hzb' },
+  },
   TaskExplain: {
     ...aTask,
     response: {

@@ -495,7 +495,8 @@ test('all data goes to one node that has room for it, and never beside foreign v
     view: swarm.store.view,
     nodeId: 'small',
     getCallee: (id: string) => ({ call: (sent, request) => call(id, sent, request) }) as Callee,
-    parts: [{ findBackupSet: () => Promise.resolve({ members, unsaved: [], warnings: [] }) }],
+    parts: [],
+    findBackupSet: () => Promise.resolve({ members, unsaved: [], warnings: [] }),
   }
   const plan = (name: string, more = {}) => {
     const { services } = aStack(name, {

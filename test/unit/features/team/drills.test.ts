@@ -9,7 +9,7 @@ import { restrictedView } from '../../../../src/manager/access/restricted-view.j
 import { createControl } from '../../../../src/manager/control/index.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import type { ManagerPart } from '../../../../src/manager/part.js'
+import type { PlanContext } from '../../../../src/features/team/copies/plan.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -30,12 +30,12 @@ async function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   const { view } = store
-  const findBackupSet: ManagerPart['findBackupSet'] = async (_manager, stack) => {
+  const findBackupSet: PlanContext['findBackupSet'] = async (_manager, stack) => {
     const volumes = [{ name: `${stack}_data`, type: 'volume', path: '/volumes/data' }] as const
     const snapshot = { repository: stack, id: 'a1b2c3d4', atMs: 1000, bytes: 1 }
     return { members: [{ replica: `${stack}_db.1`, volumes, snapshot }], unsaved: [], warnings: [] }
   }
-  const parts = [teamOnManager, { findBackupSet }]
+  const parts = [teamOnManager]
   const control = createControl(env, store, { parts })
   const check = { exitCode: 0, output: '' }
   const requests: unknown[] = []
@@ -45,7 +45,7 @@ async function setUp(t: TestContext) {
     return JSON.stringify(request).includes(failing) ? { exitCode: 1, output: '' } : check
   })
   const open: Callee['open'] = () => Promise.resolve({ reply: null as never, output: Readable.from([]) })
-  const manager = { env, store, view, nodeId: 'a', parts, getCallee: () => ({ call, open }) }
+  const manager = { env, store, view, nodeId: 'a', parts, findBackupSet, getCallee: () => ({ call, open }) }
   await store.update((tx) => {
     const backupTarget = { url: '/backups', credentials: '', key: '', image: '' }
     tx.create('clusters', newObject(aCluster({ backupTarget, clusterVersion: 3 })))
