@@ -22,6 +22,7 @@ import { NetworkPage, NetworksPage } from './pages/networks.js'
 import { NodePage } from './pages/node.js'
 import { NodesPage } from './pages/nodes.js'
 import { ObjectsPage } from './pages/objects.js'
+import { OperationsPage } from './pages/operations.js'
 import { OverviewPage } from './pages/overview.js'
 import { ServicePage } from './pages/service.js'
 import { ServicesPage } from './pages/services.js'
@@ -55,6 +56,7 @@ const routes = new Map<string, ComponentType<{ readonly id: string }>>([
   ['objects', ObjectsPage],
   ['swarm', SwarmPage],
   ['changes', ChangesPage],
+  ['operations', OperationsPage],
   ['audit', AuditPage],
   ['users', UsersPage],
 ])

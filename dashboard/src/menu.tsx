@@ -63,6 +63,7 @@ export const pages: readonly Page[] = [
   { title: 'Secrets & volumes', path: '/ui/objects', key: 'b', icon: 'M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2' },
   { title: 'Swarm', path: '/ui/swarm', key: 'm', icon: 'M5 3h6l3 5l-3 5H5L2 8z' },
   { title: 'Changes', path: '/ui/changes', key: 'c', icon: `${circle}M8 5v3l2 2` },
+  { title: 'Operations', path: '/ui/operations', key: 'p', icon: 'M2 5h11l-3-3M14 11H3l3 3' },
   { title: 'Audit log', path: '/ui/audit', key: 'a', icon: 'M3 2h10v12H3zM6 6h4M6 9h4' },
   { title: 'Users', path: '/ui/users', key: 'u', icon: 'M8 2a3 3 0 1 0 0 6a3 3 0 1 0 0-6M3 14c1-5 9-5 10 0' },
 ]

@@ -1,9 +1,10 @@
 import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
-import type { BackupSnapshot, BackupState, DrillState } from '../api/types.js'
+import type { BackupSnapshot, BackupState, DrillState, RestorePlan } from '../api/types.js'
 import { formatVolumes } from '../model/backups.js'
 import { formatDate, listText } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
+import { startAndWatch } from './operations.js'
 
 /** Backs up all replicas of a service, or all services if `service` is empty. */
 export function backUp(service = ''): Action {
@@ -43,13 +44,9 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
     verb: 'Replace the data',
     isDangerous: true,
     preview: async () => {
-      const { volumes, hostname, restoredFrom, stops, warnings } = await call(
-        'POST /skep/v1/backups/restore-volumes/plan',
-        { json: request },
-      )
-      const notes = [
-        `Replaces ${listText(volumes)} on ${hostname} with the backup of ${formatDate(restoredFrom)}.`,
-      ]
+      const plan = await call('POST /skep/v1/backups/restore-volumes/plan', { json: request })
+      const { stops, warnings } = plan
+      const notes = [describeReplacement(plan)]
       if (stops.length > 0)
         notes.push(`Verifies the files first, and then restarts ${listText(stops)} on them.`)
       notes.push('Keeps the replaced files under another name.')
@@ -59,6 +56,41 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
     run: () => call('POST /skep/v1/backups/restore-volumes', { json: request }),
     done: 'The restore has started.',
   }
+}
+
+/** Restores backups of a stack's replicas that belong together, all or none. */
+export function restoreSet(stackName: string, backups: readonly BackupState[]): Action {
+  const parts = backups.map(({ name: replica, saved: volumes }) => ({ replica, volumes }))
+  return {
+    title: `Restore all data of ${stackName}`,
+    fields: [
+      { name: 'at', label: 'Until a time, such as 2026-05-01T14:00:00Z', value: '', isOptional: true },
+    ],
+    verb: 'Replace the data',
+    isDangerous: true,
+    preview: async ({ at = '' }) => {
+      const set = await call('POST /skep/v1/backups/set/plan', { json: { parts, at: at.trim() } })
+      const unsaved = parts.find(({ replica }) => !set.parts.some((part) => part.replica === replica))
+      if (unsaved !== undefined) return { refusal: `${unsaved.replica} has no backup until then.` }
+      const plans = await Promise.all(
+        set.parts.map((json) => call('POST /skep/v1/backups/restore-volumes/plan', { json })),
+      )
+      const notes = plans.map(describeReplacement)
+      notes.push(
+        'Verifies all files first, and then restarts the services on them. If one part fails, nothing changes.',
+      )
+      notes.push('Keeps the replaced files under other names.')
+      return { notes, warnings: [...set.warnings, ...plans.flatMap(({ warnings }) => warnings)] }
+    },
+    command: ({ at = '' }) => argv('skep volume restore', stackName, { '--at': at.trim() || undefined }),
+    run: ({ at = '' }) =>
+      startAndWatch(call('POST /skep/v1/backups/restore-set', { json: { parts, at: at.trim() } })),
+    done: 'The restore has started.',
+  }
+}
+
+function describeReplacement({ volumes, hostname, restoredFrom }: RestorePlan): string {
+  return `Replaces ${listText(volumes)} on ${hostname} with the backup of ${formatDate(restoredFrom)}.`
 }
 
 export function drill({ stackName: name, checks }: DrillState): Action {

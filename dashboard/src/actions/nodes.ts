@@ -1,10 +1,12 @@
 import { ownValue } from '../../../src/env/own.js'
+import { explainStrandedTasks } from '../../../src/model/nodes/drain.js'
 import { argv, quoteCommand } from '../../../src/model/text/shell.js'
 import { hostname, nodeName, nodes } from '../api/derived.js'
 import { ApiError, call } from '../api/http.js'
 import type { DrainedTask, Node } from '../api/types.js'
 import { group } from '../model/group.js'
 import type { Action, Preview } from '../parts/dialog.js'
+import { startAndWatch } from './operations.js'
 
 type Availability = 'active' | 'pause' | 'drain'
 
@@ -49,11 +51,10 @@ async function previewAvailability(node: Node, availability: Availability): Prom
   const plan = await previewUpdate(node.ID, () => ({ Availability: availability }))
   if (availability !== 'drain') return { ...plan, changes }
   const { tasks, outage } = await call('POST /skep/v1/nodes/{id}/drain/plan', { id: node.ID })
-  const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
   const notes = tasks.length === 0 ? ['No task runs here.'] : describeOutcomes(tasks.filter(isHarmless))
   if (tasks.some((task) => task.leavesData))
     notes.push(
-      `To move the volumes too, run ${quoteCommand(argv('skep drain --move-data', hostname(node)))}.`,
+      `To move the volumes too, choose Move data instead, or run ${quoteCommand(argv('skep drain --move-data', hostname(node)))}.`,
     )
   if (node.ManagerStatus !== undefined) notes.push('The node stays a manager.')
   return {
@@ -65,6 +66,42 @@ async function previewAvailability(node: Node, availability: Availability): Prom
     ],
   }
 }
+
+export function drainWithData(node: Node): Action {
+  const name = hostname(node)
+  const request = { id: node.ID, query: { moveData: true } }
+  return {
+    title: `Move the data off ${name}, and drain it`,
+    verb: 'Move data',
+    preview: async () => {
+      const { moves, obstacles, tasks, outage } = await call('POST /skep/v1/nodes/{id}/drain/plan', request)
+      const reasons = obstacles.map(
+        ({ name, users, reason }) => `${name} of ${users.join(', ')} cannot move: ${reason}.`,
+      )
+      const stranded = node.Spec.Availability === 'drain' ? undefined : explainStrandedTasks(name, tasks)
+      if (reasons.length > 0 || stranded !== undefined)
+        return { warnings: reasons, refusal: stranded ?? 'The node would keep that data.' }
+      const notes = moves.map(
+        ({ volumes, users, targets: [target] }) =>
+          `${volumes.join(', ')} of ${users.join(', ')} will move to ${target?.hostname}.`,
+      )
+      notes.push(moves.length > 0 ? 'A service is down while its data moves.' : 'No service has data here.')
+      const others = tasks.filter(({ outcome, leavesData }) => outcome !== 'move with its data' || leavesData)
+      return {
+        notes: [...notes, ...describeOutcomes(others.filter(isHarmless))],
+        warnings: [
+          ...(outage === undefined ? [] : [outage]),
+          ...describeOutcomes(others.filter((task) => !isHarmless(task))),
+        ],
+      }
+    },
+    command: () => argv('skep drain --move-data', name),
+    run: () => startAndWatch(call('POST /skep/v1/nodes/{id}/drain', request)),
+    done: `${name} is being emptied.`,
+  }
+}
+
+const isHarmless = ({ outcome }: DrainedTask): boolean => outcome === 'move' || outcome === 'stop'
 
 /** Returns one sentence for each group of tasks that a drain treats alike. */
 function describeOutcomes(tasks: readonly DrainedTask[]): string[] {

@@ -20,6 +20,7 @@ export type {
   RestorePlan,
 } from '../../../src/routes/schema/backups.js'
 export type { DrillState } from '../../../src/routes/schema/drills.js'
+export type { OperationResponse } from '../../../src/routes/schema/long-operations.js'
 export type { Run } from '../../../src/routes/schema/runs.js'
 export type { SiteResponse as Site, TrafficHistory } from '../../../src/routes/schema/sites.js'
 export type {

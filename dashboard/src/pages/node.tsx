@@ -1,4 +1,11 @@
-import { removeLabel, removeNode, setAvailability, setLabel, setRole } from '../actions/nodes.js'
+import {
+  drainWithData,
+  removeLabel,
+  removeNode,
+  setAvailability,
+  setLabel,
+  setRole,
+} from '../actions/nodes.js'
 import { hostname, isOneHost, nodeAddress, nodes, tasksByNode } from '../api/derived.js'
 import { swarm, tables } from '../api/live.js'
 import type { Node, Task } from '../api/types.js'
@@ -113,6 +120,7 @@ function Buttons({ node }: { readonly node: Node }) {
   actions.push(setLabel(node, '', ''))
   // The last manager can be neither demoted nor removed.
   if (!isOneHost.value) {
+    if (node.Status.State === 'ready') actions.push(drainWithData(node))
     actions.push(setRole(node, Role === 'manager' ? 'worker' : 'manager'))
     actions.push(removeNode(node, () => navigate('/ui/nodes')))
   }

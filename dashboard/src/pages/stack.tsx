@@ -85,7 +85,7 @@ function Details({ name, services }: StackProps) {
       </Section>
       <CrashesSection name={name} />
       <UsageSection scope={{ stack: name }} />
-      <DataSection of={names} />
+      <DataSection of={names} stackName={name} />
       <DrillsSection matches={(stackName) => stackName === name} />
     </>
   )

@@ -1,4 +1,4 @@
-import { backUp } from '../actions/backups.js'
+import { backUp, restoreSet } from '../actions/backups.js'
 import { now } from '../api/derived.js'
 import type { BackupState } from '../api/types.js'
 import { usePolled } from '../api/use.js'
@@ -121,15 +121,27 @@ export function DataTable({ backups }: { readonly backups: readonly DataRow[] })
 }
 
 /** Shows where the services with these names have their data, and its backups. */
-export function DataSection({ of }: { readonly of: readonly string[] }) {
+export function DataSection({
+  of,
+  stackName,
+}: {
+  readonly of: readonly string[]
+  readonly stackName?: string
+}) {
   const loaded = useBackups()
   const rows = buildDataRows(loaded.data?.backups ?? []).filter((row) =>
     [row.name, ...row.sharedWith].some((name) => of.includes(getServiceName({ name }))),
   )
   if (rows.length === 0 && loaded.error === undefined) return null
+  const saved = rows.filter((row) => row.saved.length > 0)
   return (
     <Section title="Data and backups">
       <Await loaded={loaded}>{() => <DataTable backups={rows} />}</Await>
+      {mayAdminister && stackName !== undefined && saved.length > 1 && !saved.some(isRestoring) && (
+        <p>
+          <ActionButton action={restoreSet(stackName, saved)}>Restore all…</ActionButton>
+        </p>
+      )}
       {!isAdministrator && <p class="quiet">Only administrators start backups and restore them.</p>}
     </Section>
   )

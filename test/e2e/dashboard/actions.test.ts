@@ -215,6 +215,22 @@ test("the dashboard's actions do what their dialogs say", { skip: needs('cli', '
     },
   )
 
+  await t.test('a drain takes the data along, and its page follows the operation', async () => {
+    await create('--name ledger --mount source=ledger,target=/data')
+    const findNode = () => idOf('service ps -f desired-state=running --format {{.Node}} ledger')
+    const dataNode = await eventually('its node', async () => (await findNode()) || undefined)
+    await open(`/nodes/${dataNode}`)
+    await page.getByRole('row', { name: /ledger\.1 running/ }).waitFor()
+    await press('Move data')
+    await confirm(/ledger of ledger\.1 will move to node-\d/)
+    await page.getByRole('row', { name: new RegExp(`drain ${dataNode} done No task runs on`) }).waitFor()
+    await page.getByRole('row', { name: /move ledger done Moved to/ }).waitFor()
+    assert.deepEqual(await browser.review('build/dashboard/operations'), [])
+    assert.notEqual(await findNode(), dataNode)
+    await docker.ok('service rm ledger')
+    await docker.ok(`node update --availability active ${dataNode}`)
+  })
+
   await t.test('a scaling says how many replicas would wait, and why', async () => {
     const cases = [
       [
