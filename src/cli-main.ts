@@ -63,7 +63,10 @@ function asksForJson(line: readonly string[]): boolean {
 function report(error: unknown): void {
   process.exitCode = error instanceof CommanderError ? error.exitCode : 1
   // Commander has already printed its own errors.
-  if (error instanceof CommanderError) return setFailure(badRequest(error.message.replace(/^error: /, '')))
+  if (error instanceof CommanderError) {
+    const lacksCommand = error.code === 'commander.help'
+    return setFailure(badRequest(lacksCommand ? 'missing subcommand' : error.message.replace(/^error: /, '')))
+  }
   const isBug = [TypeError, ReferenceError, RangeError].some((type) => error instanceof type)
   const [position] = (isBug && /\bsrc\/\S+\.ts:\d+/.exec(stackTrace(error))) || []
   const text = addTargetFlags(withoutRpcPrefix(errorText(error)))

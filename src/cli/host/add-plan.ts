@@ -39,7 +39,8 @@ export type AddStep = SshStep &
     /** `nodeId` is undefined for a host that joins in this run. */
     | { readonly kind: 'label' | 'promote'; readonly nodeId: string | undefined }
     | { readonly kind: 'init' | 'join'; readonly ip: string }
-    | { readonly kind: 'restore'; readonly ip: string; readonly source: TargetAccess }
+    /** It lacks the key and the credentials of the backups, because `--format json` prints each step. */
+    | { readonly kind: 'restore'; readonly ip: string }
     | { readonly kind: 'data' }
     | { readonly kind: 'context'; readonly name: string; readonly url: string }
     /** Removes the lost nodes, and then creates the Docker context, like the step `context`. */
@@ -245,7 +246,6 @@ function planFirstNode(founder: HostInventory, situation: Situation): AddStep {
       destination,
       kind: 'restore',
       ip,
-      source,
       text: `restore the swarm from ${source.url}, at ${ip}`,
     }
   }

@@ -79,9 +79,7 @@ export class HostAdder {
   async run(destinations: readonly string[], contextName: string | undefined): Promise<number> {
     const input = await this.#addRebuild(await this.#examine(destinations))
     const plan = planAdd(input)
-    // The source of a restore has the key and the credentials of the backups, which the JSON must not show.
-    const steps = plan.steps.map((step) => (step.kind === 'restore' ? { ...step, source: undefined } : step))
-    if (!(await approve({ ...plan, steps }, this.#options))) return 0
+    if (!(await approve(plan, this.#options))) return 0
 
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
     const later = plan.steps.filter((step) => !installs.includes(step))
@@ -242,7 +240,11 @@ export class HostAdder {
       this.#isIncomplete = !isComplete
       return undefined
     }
-    if (step.kind === 'restore') return restoreSwarm(host, step.source, step.ip)
+    if (step.kind === 'restore') {
+      const { restore } = this.#options
+      if (restore === undefined) throw new TypeError('the plan restores a swarm without --restore')
+      return restoreSwarm(host, restore.source, step.ip)
+    }
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
     return this.#label(manager, host, this.#getNodeId(step))
   }

@@ -44,7 +44,7 @@ const shapes = {
 
 /** These commands need an engine, hosts, a proxy, backups, a second node or a lost swarm. */
 const beyondThisSwarm =
-  /^skep (backup \S+|cp|drain|host \S+|http on|keys rotate|migrate|run|socket|swarm \S+|ui on|volume use)$/
+  /^skep (backup \S+|cp|drain|host \S+|http on|keys rotate|migrate|socket|swarm \S+|ui on|volume use)$/
 
 type Document = Readonly<Record<string, unknown>>
 
@@ -135,6 +135,11 @@ test('with --format json, stdout has one document', async (t) => {
     assert.equal(child.signalCode, 'SIGINT')
     assert.equal((await skepd.request('GET', `/skep/v1/deployments/${String(deploymentId)}`)).status, 200)
     assert.equal((await run('rollback', 'deployment'))['status'], 'converged')
+  })
+
+  await t.test('a detached one-off task gives the name of its job', async () => {
+    const { serviceName } = await run('run --format json -d shop_web true')
+    assert.equal((await skepd.request('DELETE', `/services/${String(serviceName)}`)).status, 200)
   })
 
   await t.test('a change of replicas gives the state of the services', async () => {

@@ -88,6 +88,13 @@ describe('the plan of skep host add', () => {
     assert.match(text, /old hosts must be off/)
   })
 
+  test("a rebuild's plan has no secret, because it is printed as JSON", () => {
+    const source = { url: '/backups', key: 'hunter2', credentials: 'PASSWORD=hunter2' }
+    const { steps, kinds } = plan([host(1)], [], { rebuild: { ...rebuild, source } })
+    assert.match(kinds, /restore h1/)
+    assert.doesNotMatch(JSON.stringify(steps), /hunter2/)
+  })
+
   test('an interrupted rebuild continues, also on a manager that is still locked', () => {
     assert.equal(plan([member(1)], [leader], { rebuild }).kinds, 'replace h1, data h1')
     const { kinds, obstacles } = plan([member(1, { state: 'locked', nodeId: '' })], [], { rebuild })
