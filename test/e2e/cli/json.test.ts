@@ -44,7 +44,7 @@ const shapes = {
 
 /** These commands need an engine, hosts, a proxy, backups, a second node or a lost swarm. */
 const beyondThisSwarm =
-  /^skep (backup \S+|cp|drain|host \S+|http on|keys rotate|migrate|socket|swarm \S+|ui on|volume use)$/
+  /^skep (backup \S+|cp|drain|host \S+|http on|keys rotate|migrate|operation cancel|socket|swarm \S+|ui on|volume (move|restore|use))$/
 
 type Document = Readonly<Record<string, unknown>>
 
