@@ -76,7 +76,6 @@ export const firstSummaries: ReadonlyMap<string, string> = new Map(
 
 /** Formats `skep --help`, which must fit a screen of 80 by 24. */
 export function shortHelp(program: CommandUnknownOpts): string {
-  // A command gets no row if it belongs to a feature that this build leaves out.
   const buildRows = (name: string) =>
     program.commands
       .filter((command) => command.name() === name)

@@ -29,7 +29,6 @@ import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { ManagerReader } from './backend.js'
 import type { RouteContext } from './context.js'
-import { describeDrills } from './drills.js'
 import { sendJson } from './http/response.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
 import type { SiteResponse } from './schema/sites.js'
@@ -70,7 +69,7 @@ export function registerStatusRoutes(app: FastifyInstance, { backend, env }: Rou
       const awaitedNodeIds = service === undefined ? [] : listAwaitedInactiveNodes(store, service)
       return awaitedNodeIds.length === 0 ? state : { ...state, awaitedNodeIds }
     })
-    const drills = describeDrills(view, services, env.nowMs())
+    const drills = facts.parts.flatMap((part) => part.drillStatus?.(view, services, env.nowMs()) ?? [])
     const standbys = services.flatMap((service) =>
       facts.parts.flatMap((part) => part.standbyStatus?.(facts, service) ?? []),
     )

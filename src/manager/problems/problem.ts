@@ -1,7 +1,7 @@
 // The types behind `skep status`. Any manager can compute the problems on demand from the store (see `index.ts`), so
 // problems are not stored. Each problem comes with remedies that tell the user what to do.
 import { createHash } from 'node:crypto'
-import type { Node, Service } from '../../model/objects.js'
+import type { DrillStatus, Node, Service } from '../../model/objects.js'
 import type { ProblemKind, RemedyKind } from '../../model/problems/problem-kinds.js'
 import type { Argv } from '../../model/text/shell.js'
 import type { SiteState } from '../../model/services/sites.js'
@@ -53,6 +53,7 @@ export interface ProblemPart {
   findInService?(facts: ProblemFacts, service: Service): Findings
   siteStates?(facts: ProblemFacts, service: Service): readonly SiteState[]
   standbyStatus?(facts: ProblemFacts, service: Service): StandbyStatus | undefined
+  drillStatus?(view: View, services: readonly Service[], unixMs: number): readonly DrillStatus[]
 }
 
 /** The input from which a manager finds problems. */

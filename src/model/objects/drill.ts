@@ -21,3 +21,22 @@ export interface Drill extends Meta {
   /** Set from a failure until the next success. Only administrators may see `error` and `lastLines`. */
   readonly failure?: { readonly atMs: number; readonly error: string; readonly lastLines: readonly string[] }
 }
+
+/** What `skep status` shows of a stack's drills. Times are in RFC 3339. */
+export interface DrillStatus {
+  readonly stackName: string
+  readonly checks: readonly string[]
+  readonly activity: (typeof drillSteps)[number] | 'waiting' | 'idle'
+  readonly nextRunAt?: string
+  readonly lastSuccess?: {
+    readonly endedAt: string
+    readonly backupAt: string
+    readonly restoreMs: number
+    readonly warnings: readonly string[]
+  }
+  readonly failure?: {
+    readonly endedAt: string
+    readonly error: string
+    readonly lastLines: readonly string[]
+  }
+}

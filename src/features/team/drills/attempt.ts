@@ -1,7 +1,7 @@
 // One drill of one stack: makes a sealed copy from its newest backups, and runs the user's checks there.
 import { sleep } from '../../../env/env.js'
 import { backupLabel } from '../../../model/backups/backups.js'
-import { drillCheckLabel, getDrillCheck } from '../../../model/backups/drill-labels.js'
+import { drillCheckLabel, getDrillCheck } from './labels.js'
 import type { Drill, Service } from '../../../model/objects.js'
 import { isServing } from '../../../model/tasks/task-predicates.js'
 import { printableLines } from '../../../model/text/printable.js'

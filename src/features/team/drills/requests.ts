@@ -1,6 +1,6 @@
 // Decides which stacks have drills, and records that one is wanted.
 import { findService } from '../../../manager/control/lookup.js'
-import { drillCheckLabel, getDrillCheck } from '../../../model/backups/drill-labels.js'
+import { drillCheckLabel, getDrillCheck } from './labels.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { wrongState } from '../../../model/errors.js'
 import type { Drill, Service } from '../../../model/objects.js'

@@ -1,9 +1,10 @@
 import type { ManagerPart } from '../../../manager/part.js'
-import { checkDrillLabels } from '../../../model/backups/drill-labels.js'
+import { checkDrillLabels } from '../drills/labels.js'
 import { admitToStackCopy } from '../copies/admit.js'
 import { createStackCopyLoop } from '../copies/copy-loop.js'
 import { adaptToStackCopy } from '../copies/seal.js'
 import { assumeStackCopy, createStackCopy } from '../copies/writes.js'
+import { describeDrills } from '../drills/describe.js'
 import { createDrillLoop } from '../drills/drill-loop.js'
 import { findDrillProblems } from '../drills/problems.js'
 import { startDrill } from '../drills/requests.js'
@@ -28,6 +29,7 @@ export const teamOnManager: ManagerPart = {
   },
   operationKinds: [copyKind, drillKind],
   findInSwarm: ({ view }) => ({ problems: findDrillProblems(view) }),
+  drillStatus: describeDrills,
   adaptStack: adaptToStackCopy,
   assumeStackCopy,
 }

@@ -1,13 +1,12 @@
-import { backupLabel } from '../model/backups/backups.js'
-import { findNextDrillMs, getDrillCheck } from '../model/backups/drill-labels.js'
-import type { Service } from '../model/objects.js'
-import { getStackName } from '../model/stacks/stack.js'
-import { formatTime } from '../model/text/time.js'
-import type { View } from '../store/store.js'
-import type { DrillState } from './schema/drills.js'
+import { backupLabel } from '../../../model/backups/backups.js'
+import { findNextDrillMs, getDrillCheck } from './labels.js'
+import type { DrillStatus, Service } from '../../../model/objects.js'
+import { getStackName } from '../../../model/stacks/stack.js'
+import { formatTime } from '../../../model/text/time.js'
+import type { View } from '../../../store/store.js'
 
 /** Describes the drills of these services' stacks. A stack with backups but without a check has never been proven. */
-export function describeDrills(view: View, services: readonly Service[], nowMs: number): DrillState[] {
+export function describeDrills(view: View, services: readonly Service[], nowMs: number): DrillStatus[] {
   const stacks = services.flatMap((service) => {
     const isRelevant =
       service.spec.Labels?.[backupLabel] !== undefined || getDrillCheck(service) !== undefined
