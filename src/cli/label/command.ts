@@ -5,6 +5,7 @@ import { tunnelPortLabel } from '../../model/networks/tunnel-port.js'
 import { call, type Api } from '../../routes/call.js'
 import { env, pause } from '../env.js'
 import { formatOption, hostOption, printAs, collectRepeated } from '../flags.js'
+import { readWithRetries } from '../operations/watch.js'
 import { connect } from '../target.js'
 import { printUnwrapped } from '../output.js'
 
@@ -49,6 +50,9 @@ ${labelLines.join('\n')}`,
     else for (const [key, value] of Object.entries(labels)) printUnwrapped(`${key}=${value}\n`)
   })
 
+/** A wait outlasts a restart of the daemon. */
+const readStatus = (api: Api) => readWithRetries(() => call(api, 'GET /skep/v1/status'))
+
 /**
  * Waits until all nodes that are not down have applied the labels `skep.encrypt` and `skep.encrypt.port`.
  * @returns a warning for each node that may still send clear text.
@@ -56,8 +60,8 @@ ${labelLines.join('\n')}`,
  */
 export async function awaitEncryption(api: Api): Promise<readonly string[]> {
   for (;;) {
-    const { Spec } = await call(api, 'GET /swarm')
-    const { encryption, tunnel, problems, acknowledged, downNodes } = await call(api, 'GET /skep/v1/status')
+    const { Spec } = await readWithRetries(() => call(api, 'GET /swarm'))
+    const { encryption, tunnel, problems, acknowledged, downNodes } = await readStatus(api)
     if (!(tunnel?.isChanging ?? encryption !== (readLabel(Spec.Labels, 'skep.encrypt') ?? 'off'))) {
       if (encryption === 'off') return []
       return downNodes.map(
@@ -89,7 +93,7 @@ async function removeLostWitness(api: Api): Promise<void> {
 export async function awaitBucketVote(api: Api): Promise<readonly string[]> {
   const untilMs = env.monotonicMs() + bucketVoteTimeoutMs
   for (;;) {
-    const { managers, problems, acknowledged } = await call(api, 'GET /skep/v1/status')
+    const { managers, problems, acknowledged } = await readStatus(api)
     const { bucketVote, total } = managers
     if (bucketVote === 'ready' || bucketVote === undefined) return []
     if (bucketVote === 'unused') {

@@ -28,3 +28,14 @@ test('skep label names a node that is down, because it has not confirmed the enc
   assert.match((await warningsAt('on')).join(), /^node n3 is down.* clear text/)
   assert.deepEqual(await warningsAt('off'), [])
 })
+
+test('skep label keeps waiting while the daemon restarts', async () => {
+  const swarm = replyTo('GET /swarm', { Spec: { Labels: { 'skep.encrypt': 'off' } } })
+  const status = replyTo('GET /skep/v1/status', { encryption: 'off' })
+  let requests = 0
+  const json = async (_method: string, path: string) => {
+    if (++requests === 2) throw new Error('connection refused')
+    return path.endsWith('/swarm') ? swarm : status
+  }
+  assert.deepEqual(await awaitEncryption({ json }), [])
+})

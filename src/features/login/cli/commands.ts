@@ -4,6 +4,7 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { env, pause } from '../../../cli/env.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../../../cli/flags.js'
 import { relabelSwarm } from '../../../cli/label/command.js'
+import { readWithRetries } from '../../../cli/operations/watch.js'
 import { connect } from '../../../cli/target.js'
 import { hostName } from '../../../model/labels/http.js'
 import { isProxy } from '../../../model/services/sites.js'
@@ -85,7 +86,7 @@ async function readHost(api: Api): Promise<string | undefined> {
 async function awaitDashboard(api: Api, host: string): Promise<void> {
   const startMs = env.monotonicMs()
   for (let lastGoodMs = startMs; ; await pause(pollMs)) {
-    const { isServed, reason } = await call(api, 'GET /skep/v1/dashboard/probe')
+    const { isServed, reason } = await readWithRetries(() => call(api, 'GET /skep/v1/dashboard/probe'))
     if (isServed) return
     const nowMs = env.monotonicMs()
     if (reason === undefined) lastGoodMs = nowMs
