@@ -184,6 +184,6 @@ function describeRestores(hostname: string, plan: LostRestorePlan, short: ShortP
   ]
   return [
     [`Switch ${hostname} off first, in case it has only lost its network.`, ...restored].join('\n'),
-    ...risks.map((risk) => `WARNING: ${risk}`),
+    ...(risks.length === 0 ? [] : [risks.map((risk) => `WARNING: ${risk}`).join('\n')]),
   ]
 }
