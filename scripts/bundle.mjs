@@ -90,7 +90,7 @@ const featureParts = {
 
 /**
  * Joins the same part of all features into one module, and leaves out the parts that the program never loads. Each
- * `import()` splits the code that it shares with others. Without this, skepd would start from 140 files.
+ * `import()` splits the code that it shares with others.
  * @param {readonly string[]} loaded
  * @returns {import('esbuild').Plugin}
  */
@@ -106,6 +106,10 @@ function joinFeatureParts(loaded) {
         // `skep` runs one command, and must not load the others.
         return partOf(path) === 'cli' ? undefined : { path: partOf(path), namespace: 'features' }
       })
+      bundler.onResolve({ filter: /^features:/ }, ({ path }) => ({
+        path: path.replace('features:', ''),
+        namespace: 'features',
+      }))
       bundler.onLoad({ filter: /./, namespace: 'features' }, ({ path: part }) => {
         const names = readdirSync('src/features').filter((name) => !name.includes('.'))
         const lines = names.flatMap((name) =>
@@ -117,6 +121,36 @@ function joinFeatureParts(loaded) {
       })
     },
   }
+}
+
+/** The modules that every skepd loads, and those that every manager adds in this order. */
+const daemonCode = [resolve('src/daemon/daemon.ts'), 'features:worker', 'features:routes']
+const managerCode = [resolve('src/node/manager/manager-code.ts'), 'features:manager']
+
+/**
+ * Makes each module that skepd loads on demand import all code that is already loaded by then. The bundler writes a
+ * file for each set of such modules that share code, so a manager would otherwise start from hundreds of files.
+ * @type {import('esbuild').Plugin}
+ */
+const keepLoadedCodeTogether = {
+  name: 'keep-loaded-code-together',
+  setup(bundler) {
+    const namespace = 'on-demand'
+    bundler.onResolve({ filter: /^\./ }, async ({ path, kind, importer, resolveDir, pluginData }) => {
+      if (kind !== 'dynamic-import' || pluginData === namespace) return undefined
+      const found = await bundler.resolve(path, { kind, importer, resolveDir, pluginData: namespace })
+      if (found.external || found.errors.length > 0) return found
+      return { path: relative('.', found.path), namespace, pluginData: found.namespace }
+    })
+    bundler.onLoad({ filter: /./, namespace }, ({ path, pluginData }) => {
+      const module = pluginData === 'features' ? `features:${path}` : resolve(path)
+      const isManagers = /(^|\/)manager(\/|$)/.test(path)
+      const all = isManagers ? [...daemonCode, ...managerCode] : daemonCode
+      const earlier = module === managerCode[0] ? daemonCode : all
+      const lines = earlier.map((name) => `import ${JSON.stringify(name)}`)
+      return { contents: [...lines, `export * from ${JSON.stringify(module)}`].join('\n'), resolveDir: '.' }
+    })
+  },
 }
 
 /**
@@ -312,6 +346,7 @@ async function bundleProgram(directory, source, name, replies) {
 /** @returns {import('esbuild').BuildOptions} */
 function optionsOf(name, replies) {
   const plugins = [requireOutsiders, resolveShellFiles, joinFeatureParts(featureParts[name] ?? []), replies]
+  const firstPlugins = { skep: [omitHostPackages], skepd: [keepLoadedCodeTogether] }
   return {
     bundle: true,
     metafile: true,
@@ -321,7 +356,7 @@ function optionsOf(name, replies) {
     target: 'node20',
     loader: shellLoader,
     external: [...separatePackages, ...unusedPackages],
-    plugins: name === 'skep' ? [omitHostPackages, ...plugins] : plugins,
+    plugins: [...(firstPlugins[name] ?? []), ...plugins],
     // For stack traces and debuggers.
     sourcemap: true,
     sourcesContent: false,
