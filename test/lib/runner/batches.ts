@@ -11,6 +11,8 @@ export interface Batch {
 
 /** Code that could change the process for later files. */
 const changesProcess = /\bprocess\.(?!cpuUsage|execPath)\w|\bglobalThis\b|'node:v8'/
+/** Such a suite declares tests after its file has loaded, which is too late for `pauseTracking`. */
+const hasAsyncSuite = /\b(describe|suite)\(.*\basync\b/
 /** A thread loads all code again, so these files would only make their batch longer. */
 const playsInThreads = /\/(seed-workers|survive|past-faults)\.js/
 
@@ -25,5 +27,6 @@ export function inBatches(files: readonly TestFile[]): readonly Batch[] {
 }
 
 function canShare(file: TestFile): boolean {
-  return isUnitOrSimulation(file) && !changesProcess.test(file.text) && !playsInThreads.test(file.text)
+  const obstacles = [changesProcess, hasAsyncSuite, playsInThreads]
+  return isUnitOrSimulation(file) && !obstacles.some((pattern) => pattern.test(file.text))
 }

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { mock, suite } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { findTrackingHooks, pauseTracking } from './promise-tracking.js'
 
 let mayExit = false
 
@@ -30,13 +31,20 @@ export async function runInThisProcess(urls: Readonly<Record<string, string>>): 
   // Node.js sets this if the run has a terminal. The programs that tests start must print the same either way.
   delete process.env['FORCE_COLOR']
   const files = Object.entries(urls)
+  if (files.length > 1) await runAsSuites(files)
+  else for (const [, url] of files) await import(url)
+}
+
+async function runAsSuites(files: readonly (readonly [name: string, url: string])[]): Promise<void> {
+  const hooks = findTrackingHooks()
   for (const [name, url] of files) {
-    if (files.length === 1) {
+    let resumeTracking: (() => void) | undefined
+    await suite(name, async () => {
       await import(url)
-      return
-    }
-    await suite(name, () => import(url))
+      resumeTracking = pauseTracking(hooks, name)
+    })
     await untilIdle()
+    resumeTracking?.()
     mock.reset()
   }
 }

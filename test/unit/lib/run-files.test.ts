@@ -97,6 +97,17 @@ test('in a batch, the hooks, timers, mocks and failures of a file do not reach t
   ])
 })
 
+test('in a batch, an uncaught error fails the run, and does not leave its test waiting', async () => {
+  const waits = 'const timer = setInterval(() => {}, 1000); t.after(() => clearInterval(timer))'
+  for (const crash of ['setImmediate(fail)', 'void Promise.reject(Error())']) {
+    const sources = {
+      'first.mjs': "test('good', () => {})",
+      'uncaught.mjs': `test('waits', (t) => new Promise(() => { ${waits}; ${crash} }))`,
+    }
+    assert.match(String(await verdicts(sources, { isBatch: true })), /^good: passed,\w+: failed$/)
+  }
+})
+
 test('a file that hangs is ended, and fails', async () => {
   const sources = { 'busy.mjs': 'for (;;);', 'idle.mjs': 'setInterval(() => {}, 1000)' }
   assert.deepEqual(await verdicts(sources, { limitMs: 500 }), ['busy.mjs: failed', 'idle.mjs: failed'])
