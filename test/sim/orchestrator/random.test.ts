@@ -1,30 +1,27 @@
-import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { playSeeds } from '../../lib/runner/seed-workers.js'
 import { firstSeed, seedCount } from '../seeds.js'
 import { runHistory } from './history.js'
-import type { Share } from './seed-worker.js'
+import { runUpdates } from './updates.js'
 
 const seeds = seedCount(40, 400)
 
 /** Plays `count` seeds. Rejects with the first failure, which names its seed. */
-async function playAll(kind: Share['kind'], count: number): Promise<void> {
-  const played = await playSeeds(new URL('./seed-worker.js', import.meta.url), firstSeed, count, { kind })
-  assert.equal(played.length, count)
+async function playAll(count: number, play: (seed: number) => Promise<void>): Promise<void> {
+  for (let seed = firstSeed; seed < firstSeed + count; seed++) await play(seed)
 }
 
 const from = `from seed ${firstSeed}`
 
 test(`${seeds} random histories converge to their specs, and no desired state goes back, ${from}`, async () => {
-  await playAll('histories', seeds)
+  await playAll(seeds, (seed) => runHistory(seed, false))
 })
 
 test(`random histories with the real allocator and scheduler converge to their specs, ${from}`, async () => {
-  await playAll('real loops', Math.ceil(seeds / 10))
+  await playAll(Math.ceil(seeds / 10), (seed) => runHistory(seed, true))
 })
 
 test(`random updates and drains keep as many replicas running as their settings require, ${from}`, async () => {
-  await playAll('updates', Math.ceil(seeds / 4))
+  await playAll(Math.ceil(seeds / 4), runUpdates)
 })
 
 test('the seeds that once found a bug pass', async () => {
