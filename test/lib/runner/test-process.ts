@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { mock, suite } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
 import { findTrackingHooks, pauseTracking } from './promise-tracking.js'
 
 let mayExit = false
@@ -28,11 +29,18 @@ export function exitWithResult(code: number): never {
  */
 export async function runInThisProcess(urls: Readonly<Record<string, string>>): Promise<void> {
   failOnEarlyExit()
+  if (process.versions.node.startsWith('20.')) optimizeLess()
   // Node.js sets this if the run has a terminal. The programs that tests start must print the same either way.
   delete process.env['FORCE_COLOR']
   const files = Object.entries(urls)
   if (files.length > 1) await runAsSuites(files)
   else for (const [, url] of files) await import(url)
+}
+
+/** The only optimizer of Node.js 20 is slow. By default it takes a quarter of the time, mostly for code that soon ends. */
+function optimizeLess(): void {
+  setFlagsFromString('--interrupt-budget=500000')
+  setFlagsFromString('--max-inlined-bytecode-size-cumulative=100')
 }
 
 async function runAsSuites(files: readonly (readonly [name: string, url: string])[]): Promise<void> {
