@@ -19,6 +19,8 @@ export interface CronSchedule {
  */
 const options = { mode: '5-part', fixedTimeRule: 'no-wildcard', sloppyRanges: true } as const
 
+const keptIntervals = 8
+
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
 const toDate = (ms: number) => new Date(ms)
 
@@ -26,13 +28,15 @@ const getScheduleParser = memoize((timezone: string) =>
   memoize((schedule: string): CronSchedule => {
     // This only parses the schedule: croner does not start a timer unless it is given a callback.
     const cron = new Cron(schedule, { ...options, timezone })
-    // Croner's look-ups are slow, and control loops mostly ask about the same interval again.
-    let last = { fromMs: 0, nextMs: 0 }
+    // Croner's look-ups are slow, and control loops mostly ask about the same few intervals again.
+    let intervals: readonly { readonly fromMs: number; readonly nextMs: number }[] = []
     return {
       after(ms) {
-        if (ms < last.fromMs || ms >= last.nextMs)
-          last = { fromMs: ms, nextMs: cron.nextRun(toDate(ms))?.getTime() ?? lastTimeMs }
-        return last.nextMs
+        const known = intervals.find(({ fromMs, nextMs }) => fromMs <= ms && ms < nextMs)
+        if (known !== undefined) return known.nextMs
+        const nextMs = cron.nextRun(toDate(ms))?.getTime() ?? lastTimeMs
+        intervals = [{ fromMs: ms, nextMs }, ...intervals].slice(0, keptIntervals)
+        return nextMs
       },
       latest: (ms) => cron.previousRuns(1, toDate(ms + 1))[0]?.getTime() ?? 0,
     }
