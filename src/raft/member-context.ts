@@ -1,4 +1,5 @@
 import { tryOr } from '../env/expected-errors.js'
+import { memoize } from '../env/memoize.js'
 
 /** The node and address of a Raft member. Managers store it in the log as JSON; Raft does not interpret it. */
 export interface MemberContext {
@@ -12,7 +13,7 @@ export function encodeMemberContext({ nodeId, addr }: MemberContext): string {
 }
 
 /** @returns undefined if the context has an unknown format. */
-export function decodeMemberContext(text: string): MemberContext | undefined {
+export const decodeMemberContext = memoize((text: string): MemberContext | undefined => {
   const { nodeId, addr } = tryOr(null, () => JSON.parse(text) as Record<string, unknown> | null) ?? {}
   return typeof nodeId === 'string' && typeof addr === 'string' ? { nodeId, addr } : undefined
-}
+})
