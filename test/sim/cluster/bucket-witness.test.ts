@@ -108,8 +108,17 @@ class Swarm {
     await this.manager.control.updateNode({ id, version, spec: { ...spec, Role } })
   }
 
-  async until(what: string, condition: () => boolean, timeoutMs = 3 * minuteMs): Promise<void> {
-    const isMet = await this.cluster.until(timeoutMs, () => this.cluster.leader !== undefined && condition())
+  async until(
+    what: string,
+    condition: () => boolean,
+    timeoutMs = 3 * minuteMs,
+    everyMs?: number,
+  ): Promise<void> {
+    const isMet = await this.cluster.until(
+      timeoutMs,
+      () => this.cluster.leader !== undefined && condition(),
+      everyMs,
+    )
     assert.ok(isMet, `waited in vain for ${what}`)
   }
 
@@ -264,7 +273,7 @@ withVote(
   'a bucket that begins to ignore If-Match loses its vote',
   async (swarm) => {
     swarm.s3.ignoresConditions = true
-    await swarm.until('the problem', () => swarm.problem !== undefined, 65 * minuteMs)
+    await swarm.until('the problem', () => swarm.problem !== undefined, 65 * minuteMs, 5000)
     assert.match(swarm.problem?.text ?? '', /ignores If-Match/)
     await pause(swarm.cluster.world, 3 * minuteMs)
     swarm.leader.losePower()
