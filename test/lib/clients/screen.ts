@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import type { IBufferCell, Terminal } from '@xterm/xterm'
+import { startVariables } from '../cluster/programs.js'
 import type { Machine } from '../hosts/machine.js'
 
 // Node cannot find the named exports of this package.
@@ -25,7 +26,7 @@ export interface Frame {
 export async function onTerminal(line: string, columns: number, machine?: Pick<Machine, 'wrap'>) {
   const terminal = new xterm.Terminal({ cols: columns, rows: 24 })
   const args = ['-qec', `stty cols ${columns} rows ${terminal.rows}; ${line}`, '/dev/null']
-  const env = { PATH: process.env['PATH'], SHELL: '/bin/sh', TERM: 'xterm' }
+  const env = { ...startVariables, PATH: process.env['PATH'], SHELL: '/bin/sh', TERM: 'xterm' }
   const startMs = performance.now()
   const child = machine ? spawn(...machine.wrap('script', ...args), { env }) : spawn('script', args, { env })
   const closed = once(child, 'close')

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers'
 import { TestCluster, type Site } from '../cluster/cluster.js'
 import type { CliResult } from '../clients/docker-cli.js'
 import type { Machine } from './machine.js'
-import { skepPath } from '../cluster/programs.js'
+import { skepPath, startVariables } from '../cluster/programs.js'
 import { withoutSwarmName } from '../clients/skep-cli.js'
 
 /** The flags of a skepd that a `Laptop` can reach. */
@@ -45,6 +45,7 @@ export class Laptop {
   async run(line: string): Promise<CliResult> {
     const script = `skep() { '${process.execPath}' '${this.program}' "$@"; }; cd ${this.directory} && ${line}`
     const env = {
+      ...startVariables,
       PATH: process.env['PATH'],
       DOCKER_HOST: `tcp://${this.manager}:2375`,
       DOCKER_CONFIG: '/run/docker-config',
