@@ -58,6 +58,18 @@ export function unverifiedNode(cache, arch = process.arch) {
   return withAddon(downloaded(cache, arch), arch)
 }
 
+/**
+ * Like `unverifiedNode`, with an addon that compiles in half the time. Only the tests of the gate may use it.
+ * @param {string} cache
+ * @returns {Runtime}
+ */
+export function nodeForGate(cache) {
+  const directory = downloaded(cache, process.arch)
+  const flags = { ...noFlags, CFLAGS: '-Og', CXXFLAGS: '-Og' }
+  const addon = compiledAddon(directory, join(directory, addonName('quick')), process.arch, flags)
+  return { node: join(directory, 'bin/node'), addon }
+}
+
 /** @returns {Runtime} */
 function withAddon(directory, arch) {
   return {
@@ -68,9 +80,9 @@ function withAddon(directory, arch) {
 }
 
 /** Earlier checkouts use this name without the suffix, for an addon that may be a download or not optimized. */
-function addonName() {
+function addonName(suffix = 'optimized') {
   const { version: addonVersion } = JSON.parse(readFileSync(`${addonPackage}/package.json`, 'utf8'))
-  return `better-sqlite3-${addonVersion}-optimized`
+  return `better-sqlite3-${addonVersion}-${suffix}`
 }
 
 /**
@@ -99,9 +111,10 @@ function downloaded(parent, arch) {
  * @param {string} node directory with `bin` and `include`
  * @param {string} directory appears when it is complete
  * @param {string} arch
+ * @param {typeof noFlags} flags
  * @returns {string} the path of the addon.
  */
-function compiledAddon(node, directory, arch) {
+function compiledAddon(node, directory, arch, flags = noFlags) {
   const addon = join(directory, addonFile)
   if (existsSync(directory)) return addon
   buildAside(directory, (part) => {
@@ -114,7 +127,7 @@ function compiledAddon(node, directory, arch) {
       cwd: part,
       // Standard output lists only the packages.
       stdio: ['ignore', process.stderr, process.stderr],
-      env: { ...env, ...noFlags, npm_config_nodedir: node, npm_config_arch: arch },
+      env: { ...env, ...flags, npm_config_nodedir: node, npm_config_arch: arch },
     })
   })
   return addon

@@ -13,7 +13,7 @@ import { join, relative, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { spec } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
-import { unverifiedNode } from '../packaging/node.mjs'
+import { nodeForGate, unverifiedNode } from '../packaging/node.mjs'
 import { bundleChanged, compileChanged } from './compile.mjs'
 
 const { values, positionals } = parseArgs({
@@ -63,7 +63,9 @@ if (!isApart) {
   if (tier === 'soak') process.env.SKEP_SIM_FACTOR ??= '10'
   if (!isQuick) process.env.SKEP_TEST_CACHE = cacheDirectory()
   const namespaces = obstacle === undefined
-  const runtime = namespaces && !isQuick ? unverifiedNode(cacheDirectory()) : undefined
+  // Long tests measure speed and build packages, so they need the optimized SQLite.
+  const findNode = selected.some((file) => tierOf(file) === 'soak') ? unverifiedNode : nodeForGate
+  const runtime = namespaces && !isQuick ? findNode(cacheDirectory()) : undefined
   const programs = isQuick ? {} : await pinnedPrograms()
   if (values['build-only']) process.exit(0)
   const keep = [out, process.env.SKEP_TEST_CACHE].filter(Boolean)

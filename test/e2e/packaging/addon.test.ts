@@ -82,7 +82,7 @@ test(
       sh(`CFLAGS=-O0 CXXFLAGS=-O0 CPPFLAGS=-O0 MAKEFLAGS=CFLAGS=-O0 ${program} --input-type=module \\
       -e 'import * as module from "${module}"; console.log(module.${expression})'`)
 
-    await t.test('the packages, the benchmarks and the system tests compile their own', async () => {
+    await t.test('the packages, the benchmarks and the long tests compile their own', async () => {
       const path = await evaluate(resolve('packaging/node.mjs'), 'unverifiedNode("cache").addon')
       assert.deepEqual([await originOf(path), requests], ['compiled optimized', 1])
     })

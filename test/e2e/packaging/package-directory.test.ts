@@ -1,19 +1,27 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { Skepd } from '../../lib/cluster/skepd.js'
 
 const run = (path: string, ...args: string[]) => execFileSync(path, args, { encoding: 'utf8' })
 
+/** Returns a Node.js that has an addon beside it, as an unpacked package does. The build then compiles no SQLite. */
+function nodeWithAddon(prefix: string): string {
+  const node = join(prefix, 'bin/node')
+  cpSync(process.execPath, node)
+  symlinkSync(resolve('node_modules'), join(prefix, 'node_modules'))
+  return node
+}
+
 test('the files of the packages work in any directory, without the project', async (t) => {
   const out = mkdtempSync(join(tmpdir(), 'skep-directory-'))
   t.after(() => rmSync(out, { recursive: true }))
   run(
-    process.execPath,
+    nodeWithAddon(join(out, 'node')),
     'packaging/build.mjs',
     '--running-node',
     '--version',
