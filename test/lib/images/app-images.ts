@@ -12,11 +12,11 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { systemImages as shipped } from '../../../src/model/images/system-images.js'
-import { cachedFile, toolCaches } from '../runner/cache.js'
+import { cachedFile } from '../runner/cache.js'
 import { request } from '../clients/http-client.js'
 import { ImageRoot, type ImageConfig } from './image.js'
 import { findProgram } from '../needs.js'
-import { condaProgram, unpackDebs } from './packages.js'
+import { condaProgram, goEnvironment, unpackDebs } from './packages.js'
 import { addPostgres, postgresConfig } from './postgres-image.js'
 import { shippedImage, usesShippedImages } from './shipped-images.js'
 
@@ -144,7 +144,7 @@ const recipes = {
   resolvers: {
     config: { Cmd: ['sh'] },
     fill(root, scratch) {
-      const options = { cwd: scratch, env: { ...process.env, ...toolCaches(), CGO_ENABLED: '0' } }
+      const options = { cwd: scratch, env: goEnvironment() }
       execFileSync('gcc', ['-o', 'lookup-glibc', join(sources, 'lookup.c')], options)
       execFileSync('musl-gcc', ['-static', '-o', 'lookup-musl', join(sources, 'lookup.c')], options)
       execFileSync('go', ['build', '-o', 'lookup-go', join(sources, 'lookup.go')], options)

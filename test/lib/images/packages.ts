@@ -42,13 +42,22 @@ export function installConda(prefix: string, scratch: string, ...args: readonly 
 }
 
 /**
+ * The environment in which Go builds the static programs of tests. They do little work, so they get neither inlining nor
+ * debug information, which shortens the build. Programs with the same flags share the compiled standard library.
+ */
+export function goEnvironment(): NodeJS.ProcessEnv {
+  const flags = "'-gcflags=all=-l -dwarf=false' -ldflags=-w -buildvcs=false"
+  return { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOFLAGS: flags, GOGC: '400' }
+}
+
+/**
  * The path of a static program that Go builds. Needs `go`.
  * @param source a package with its version, such as `example.org/tool@v1.0.0`, or the path of one file.
  */
 export function goProgram(name: string, source: string): string {
   const isFile = source.endsWith('.go')
   return cachedFile(name, [isFile ? readFileSync(source, 'utf8') : source], (scratch) => {
-    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: scratch }
+    const env = { ...goEnvironment(), GOBIN: scratch }
     execFileSync(...online('go', 'install', source), { cwd: scratch, env })
     return join(scratch, name)
   })
@@ -58,9 +67,9 @@ export function goProgram(name: string, source: string): string {
 export function goModuleProgram(name: string, directory: string): string {
   const inputs = readdirSync(directory).map((file) => readFileSync(join(directory, file), 'utf8'))
   return cachedFile(name, inputs, (scratch) => {
-    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0' }
+    const env = goEnvironment()
     const path = join(scratch, name)
-    execFileSync(...online('go', 'build', '-buildvcs=false', '-o', path), { cwd: directory, env })
+    execFileSync(...online('go', 'build', '-o', path), { cwd: directory, env })
     return path
   })
 }
