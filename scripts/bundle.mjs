@@ -39,9 +39,10 @@ const requireOutsiders = {
     )
     bundler.onLoad({ filter: /./, namespace: 'outside' }, ({ path }) => {
       const names = isBuiltin(path) ? Object.keys(getBuiltinModule(path)) : []
-      // The bundler drops the exports that nothing imports.
+      // The bundler drops the exports that nothing imports, and the whole module if no remaining code uses it.
+      const loaded = `const all = /* @__PURE__ */ (() => require('${path}'))()`
       const exported = names.map((name) => `export const ${name} = /* @__PURE__ */ (() => all.${name})()`)
-      return { contents: [`const all = require('${path}')`, 'export default all', ...exported].join('\n') }
+      return { contents: [loaded, 'export default all', ...exported].join('\n') }
     })
   },
 }
