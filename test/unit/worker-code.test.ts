@@ -32,24 +32,37 @@ const shared = [
   /^src\/features\/backups\/manager\/(plans|history|live-databases)\./,
 ]
 
-/** Returns the source files of a bundle and of its static imports. */
-function sourcesOf(program: string): readonly string[] {
-  const directory = dirname(program)
-  // Every skepd loads these parts of the features at once.
-  const parts = readdirSync(directory).filter((name) => /^(worker|routes)-\w{8}\.js$/.test(name))
-  const files = new Set([program, ...parts.map((name) => join(directory, name))])
+const directory = dirname(skepdPath)
+/** Every skepd loads these parts of the features at once. */
+const workerParts = ['worker', 'routes']
+const managerParts = [...workerParts, 'manager-code', 'manager']
+
+/** Returns the files that skepd loads with these parts, including their static imports. */
+function filesOf(parts: readonly string[]): readonly string[] {
+  const names = readdirSync(directory).filter((name) => parts.includes(name.replace(/-\w{8}\.js$/, '')))
+  const files = new Set([skepdPath, ...names.map((name) => join(directory, name))])
   for (const file of files) {
     const imports = readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*"(\.\/[^"]+)"/g)
     for (const [, name = ''] of imports) files.add(join(dirname(file), name.replaceAll('\\\n', '')))
   }
   return [...files]
+}
+
+function sourcesOf(files: readonly string[]): readonly string[] {
+  return files
     .flatMap((file) => (JSON.parse(readFileSync(`${file}.map`, 'utf8')) as { sources: string[] }).sources)
     .map((source) => source.replace(/^.*?(?=(src|node_modules)\/)/, ''))
 }
 
 test('skepd starts without the code of a manager', () => {
-  const sources = sourcesOf(skepdPath)
+  const sources = sourcesOf(filesOf(workerParts))
   assert.ok(sources.includes('src/worker/agent/agent.ts') && sources.includes('src/model/errors.ts'))
   const loaded = sources.filter((path) => managerCode.test(path) && !shared.some((rule) => rule.test(path)))
   assert.deepEqual(loaded, [], 'import these through src/node/manager/manager-code.ts, or with import()')
+})
+
+test('a manager starts from few files, because each one costs milliseconds', () => {
+  const files = filesOf(managerParts)
+  assert.ok(sourcesOf(files).includes('src/manager/manager.ts'))
+  assert.ok(files.length <= 100, `${files.length} files: see keepLoadedCodeTogether in scripts/bundle.mjs`)
 })
