@@ -2,13 +2,10 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
-import { SerialQueue } from '../../env/serial-queue.js'
-import { systemFiles } from '../../env/system-files.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/networks/data-path.js'
 import { hasTunnels } from '../../model/networks/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
-import { withoutPrefix } from '../../model/networks/ip.js'
 import { peerAddress } from '../../model/networks/peer-checks.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import { splitSubnet, tunnelDevice } from './addresses.js'
@@ -18,7 +15,8 @@ import { listRoutedSubnets } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
 import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/command-runner.js'
-import { areInGateway, chooseGatewayAddresses } from './attach/gateway-addresses.js'
+import { areInGateway } from './attach/gateway-addresses.js'
+import { GatewayNumbering } from './attach/gateway-numbering.js'
 import { OverlayUplinks } from './attach/overlay-uplinks.js'
 import { computeWideMtu } from './attach/routes.js'
 import { vethNames } from './attach/veth.js'
@@ -29,7 +27,7 @@ import type { DnsSupervisor } from './dns/supervisor.js'
 import { hasEncryptedPeers } from './encryption/peers.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
-import { buildHostQuery, readHost, type HostQuery, type HostReading } from './host-reading.js'
+import { HostState } from './host-state.js'
 import { getNamespaceName, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, leadsToHost, listGatewayAddresses, type LocalEndpoint } from './local-endpoint.js'
 import { LocalStateSchema, type LocalState } from './local-state.js'
@@ -37,23 +35,18 @@ import { namespaceAt } from './namespace-at.js'
 import { hostPart, Parts } from './parts.js'
 import { listHostAccess, type HostRoute } from './plan/host-access.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
-import { areSameForHost, planHost } from './plan/host.js'
+import { planHost } from './plan/host.js'
 import { hasIpv6Mesh, ingressTable, planMesh, listPortsToReserve, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { computeMtu, hasIpv6, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
-import { toClaim, collide, haveMoved, type ReservedPorts, type PublishedPort } from './plan/published.js'
-import { ReservedRecordSchema, PortBinder } from './ports/binder.js'
-import { Ipv6Proxy } from './ports/ipv6-proxy.js'
-import { hostListeners } from './ports/host-listeners.js'
-import { KeptPorts } from './ports/kept-ports.js'
+import type { PublishedPort } from './plan/published.js'
+import { PortReservations } from './ports/reservations.js'
 import { SavedGateway } from './saved-gateway.js'
 import { filterUsableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
-import { Iptables } from './apply/iptables.js'
-import { readNftablesRules } from './apply/user-nftables.js'
-import { unreadableChain, type UserRules } from './user-rules/rule.js'
+import type { UserRules } from './user-rules/rule.js'
 
 export interface KernelDataPathOptions {
   readonly env: Env
@@ -63,13 +56,6 @@ export interface KernelDataPathOptions {
   readonly addr: string
   /** Runs the DNS server for containers. If absent, Skep provides no DNS. */
   readonly dns?: DnsSupervisor
-}
-
-/** Published ports, and the host's addresses on which they are reserved. */
-interface Reservation {
-  readonly gateway: Gateway | undefined
-  readonly ports: readonly PublishedPort[]
-  readonly reserved: Promise<ReservedPorts>
 }
 
 /** How long an `openNetwork` error is reported in `failures`. Usually a new task tries the network again sooner. */
@@ -111,18 +97,13 @@ export class KernelDataPath implements DataPath {
   readonly #file: BootFile<LocalState>
   /** Releases the lock that lets only one process change the host's network. */
   readonly #release: () => void
-  readonly #hostReads = new SerialQueue()
   readonly #gateway: SavedGateway
   readonly #firewalld: Firewalld
   readonly #containerMtus: ContainerMtus
   /** The update that tells firewalld about the current gateway's interface. Containers wait for it. */
   #zoneJoin: Promise<void> | undefined
-  #host: HostReading
+  readonly #host: HostState
   #onHostRead: () => void = () => undefined
-  /** The user's firewall rules, as last read. With `unreadableChain`, they must be read again for the host's next plan. */
-  #userRules: UserRules = [unreadableChain]
-  /** The arguments of the `findUnderlay` call that produced `#host`. */
-  #lastQuery: HostQuery | undefined
   #tables: NetworkTables | undefined
   /** Caches the result of `filterUsableNodes` for the latest node table. */
   #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
@@ -140,10 +121,8 @@ export class KernelDataPath implements DataPath {
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #uplinks: OverlayUplinks
-  readonly #ports: PortBinder
-  /** The last complete reservation. Undefined if the host's addresses or the IPv6 proxy may have changed since. */
-  #reservation: Reservation | undefined
-  readonly #proxy: Ipv6Proxy
+  readonly #ports: PortReservations
+  readonly #numbering: GatewayNumbering
   readonly #watch: DriftWatch
   #gatewayRemovals = 0
   #closed = false
@@ -177,19 +156,11 @@ export class KernelDataPath implements DataPath {
     })
     this.#parts = new Parts(env, kernel, (id) => this.#plan(id), this.#watch)
     this.#uplinks = new OverlayUplinks(kernel, this.#parts)
-    this.#proxy = new Ipv6Proxy(env, stateDir)
-    this.#ports = new PortBinder({
-      env,
-      proxy: this.#proxy,
-      file: new BootFile(env, join(stateDir, 'ports.json'), ReservedRecordSchema),
-      kept: new KeptPorts({
-        env,
-        listeners: () => hostListeners(kernel),
-        files: systemFiles,
-        path: join(stateDir, 'kept-ports.json'),
-      }),
+    this.#ports = new PortReservations(env, kernel, stateDir)
+    this.#host = new HostState(kernel, facts, addr)
+    this.#numbering = new GatewayNumbering(env, this.#endpoints, (addresses) => {
+      for (const id of sharedParts) this.#parts.staleConnections(id).handOut(addresses)
     })
-    this.#host = { underlay: { address: addr, mtu: 1500 }, routes: [], sources: [], hasIpv6: false }
   }
 
   /** Restores the saved networks and endpoints, because containers keep running while skepd is stopped. */
@@ -206,14 +177,14 @@ export class KernelDataPath implements DataPath {
   get description(): DataPathDescription {
     const { publicKey } = this.#tunnel
     const warnings = this.conditions.map(({ text }) => text)
-    const routedSubnets = listRoutedSubnets(this.#host.routes)
+    const routedSubnets = listRoutedSubnets(this.#host.reading.routes)
     return {
       addr: this.#addr,
-      ...(this.#isBehindNat && { localAddr: this.#host.underlay.address }),
+      ...(this.#isBehindNat && { localAddr: this.#host.reading.underlay.address }),
       ...(this.gateway && {
         gateway: this.gateway.subnets[0].gateway,
         hostAddresses: [
-          ...new Set([...this.gateway.subnets.map(({ gateway }) => gateway), ...this.#host.sources]),
+          ...new Set([...this.gateway.subnets.map(({ gateway }) => gateway), ...this.#host.reading.sources]),
         ],
       }),
       ...(routedSubnets.length > 0 && { routedSubnets }),
@@ -226,7 +197,9 @@ export class KernelDataPath implements DataPath {
   get #isBehindNat(): boolean {
     const seen = this.#tables?.nodes.get(this.#tables.nodeId)?.addr
     // The host has all of 127.0.0.0/8, although no interface lists those addresses.
-    return seen !== undefined && peerAddress(seen) !== undefined && seen !== this.#host.underlay.address
+    return (
+      seen !== undefined && peerAddress(seen) !== undefined && seen !== this.#host.reading.underlay.address
+    )
   }
 
   watchHost(listener: () => void): void {
@@ -235,7 +208,7 @@ export class KernelDataPath implements DataPath {
 
   get conditions(): readonly NodeCondition[] {
     return [
-      ...this.#ports.conditions,
+      ...this.#ports.binder.conditions,
       ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false })),
     ]
   }
@@ -274,35 +247,19 @@ export class KernelDataPath implements DataPath {
     if (isNew) this.#zoneJoin = this.#updateZones()
     await Promise.all([this.#apply([gatewayNetworkId, ...this.#sharedIf(isNew)]), this.#zoneJoin])
     if (!isNew) return
-    this.#reservation = undefined
+    this.#ports.invalidate()
     this.#uplinks.forget()
     // The user may have given the gateway network another subnet.
     await this.#renumber(({ gatewayAddresses = [] }, gateway) => !areInGateway(gateway, gatewayAddresses))
     await this.#restoreUplinks()
   }
 
-  /** Gives containers other `gatewayAddresses`. They never see those, but lose their connections to the outside. */
   async #renumber(mustChange: (endpoint: LocalEndpoint, gateway: Gateway) => boolean): Promise<void> {
     const { gateway } = this
     if (gateway === undefined) return
-    const affected = this.endpoints().filter(
-      (endpoint) => endpoint.gatewayAddresses !== undefined && mustChange(endpoint, gateway),
-    )
+    const affected = this.#numbering.renumber(gateway, (endpoint) => mustChange(endpoint, gateway))
     if (affected.length === 0) return
-    for (const endpoint of affected) {
-      // A running container cannot gain an IP family.
-      const families = endpoint.gatewayAddresses?.length
-      const gatewayAddresses = this.#chooseGatewayAddresses(gateway).slice(0, families)
-      this.#endpoints.set(endpoint.id, { ...endpoint, gatewayAddresses })
-    }
     await Promise.all([this.#apply(affected.flatMap((endpoint) => this.#partsWith(endpoint))), this.#save()])
-  }
-
-  #chooseGatewayAddresses(gateway: Gateway): readonly string[] {
-    const taken = this.endpoints().flatMap(listGatewayAddresses)
-    const addresses = chooseGatewayAddresses(this.#env, gateway, taken).map(withoutPrefix)
-    for (const id of sharedParts) this.#parts.staleConnections(id).handOut(addresses)
-    return addresses
   }
 
   /** Creates the uplinks that have been deleted, or whose gateway namespace is new. */
@@ -345,7 +302,7 @@ export class KernelDataPath implements DataPath {
       return
     this.#parts.expect(hostPart, device)
     await this.#parts.apply([hostPart])
-    this.#reservation = undefined
+    this.#ports.invalidate()
   }
 
   #updateZones(): Promise<void> {
@@ -354,7 +311,7 @@ export class KernelDataPath implements DataPath {
   }
 
   mtu(network: DataPathNetwork): number {
-    return computeMtu(network, this.#host.underlay)
+    return computeMtu(network, this.#host.reading.underlay)
   }
 
   /**
@@ -474,14 +431,14 @@ export class KernelDataPath implements DataPath {
     const isRouted = wantsDefaultRoute && gateway !== undefined && this.#canRoute(networkId, gateway)
     if (gateway !== undefined && (isRouted || given.isHostReachable === true))
       await this.#uplinks.ensure(networkId, gateway.mtu)
-    const endpoint = isRouted ? { ...given, gatewayAddresses: this.#chooseGatewayAddresses(gateway) } : given
+    const endpoint = isRouted ? { ...given, gatewayAddresses: this.#numbering.choose(gateway) } : given
     this.#endpoints.set(id, endpoint)
     this.#parts.expect(networkId, device)
     await Promise.all([this.#apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
     const problem = this.#parts.lacks(networkId, device)
       ? `interface ${device} does not exist`
       : (this.#addressProblem(endpoint) ??
-        this.#portProblem(endpoint) ??
+        this.#ports.findProblem(endpoint, this.endpoints()) ??
         this.#dns?.problem(endpoint.sandbox))
     if (problem === undefined) return endpoint
     await this.detach(id)
@@ -552,17 +509,6 @@ export class KernelDataPath implements DataPath {
     )
       ? `the published ports of another container still lead to ${addresses[0]}: try again when this node is unlocked and has reached a manager`
       : undefined
-  }
-
-  /** Returns the reason why a container cannot get one of its host ports, or undefined if it can get them all. */
-  #portProblem({ id, hostPorts = [] }: LocalEndpoint): string | undefined {
-    const others = this.endpoints().filter((other) => other.id !== id)
-    for (const port of hostPorts) {
-      const isTaken = others.some((other) => other.hostPorts?.some((own) => collide(own, port)))
-      const problem = isTaken ? 'another container has it' : this.#ports.problem(toClaim(port))
-      if (problem !== undefined) return `port ${port.hostPort}/${port.protocol} of the host: ${problem}`
-    }
-    return undefined
   }
 
   async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
@@ -685,7 +631,7 @@ export class KernelDataPath implements DataPath {
     if (this.#isUnused) return []
     await this.#readHost()
     const drifts = await this.#parts.repair(this.#partIds())
-    await this.#setUserRules(await this.#readUserRules().catch(() => undefined))
+    await this.#setUserRules(await this.#host.readUserRules().catch(() => undefined))
     await this.#apply([gatewayNetworkId])
     return drifts
   }
@@ -707,13 +653,13 @@ export class KernelDataPath implements DataPath {
     this.#watch.close()
     await this.#parts.close()
     await this.#dns?.close()
-    this.#ports.close()
+    this.#ports.binder.close()
     this.#release()
   }
 
   async remove(): Promise<void> {
     await this.closeGateway()
-    await this.#hostReads.idle()
+    await this.#host.idle()
     const open = [...this.#networks.keys()]
     this.#tables = undefined
     this.#usable = undefined
@@ -739,29 +685,23 @@ export class KernelDataPath implements DataPath {
    * that combined it with a stale address would delete the VXLAN devices.
    */
   #readHost(next?: NetworkTables): Promise<void> {
-    return this.#hostReads.run(async () => {
-      const tables = next ?? this.#tables
-      const query = buildHostQuery(tables, this.#addr)
-      this.#host = await readHost(this.#kernel, this.#facts, query, tables?.encryption)
-      this.#lastQuery = query
-      this.#reservation = undefined
-      this.#tables = next ?? this.#tables
-      this.#onHostRead()
-    })
+    return this.#host.read(
+      () => next ?? this.#tables,
+      () => {
+        this.#ports.invalidate()
+        this.#tables = next ?? this.#tables
+        this.#onHostRead()
+      },
+    )
   }
 
   async #refreshHost(): Promise<void> {
     if (this.#isUnused) return
-    const { underlay } = this.#host
+    const { underlay } = this.#host.reading
     this.#updateZones().catch((error: unknown) => this.#logRetry(error))
-    try {
-      await this.#readHost()
-    } catch (error) {
-      this.#lastQuery = undefined
-      throw error
-    }
+    await this.#readHost()
     // Any change can affect published ports, and the networks that the host reaches. The others need only the underlay.
-    const isSame = isDeepStrictEqual(underlay, this.#host.underlay)
+    const isSame = isDeepStrictEqual(underlay, this.#host.reading.underlay)
     const reachable = this.endpoints().flatMap(({ networkId, isHostReachable }) =>
       isHostReachable ? networkId : [],
     )
@@ -769,17 +709,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async #setUserRules(rules: UserRules | undefined): Promise<void> {
-    if (isDeepStrictEqual(rules, this.#userRules)) return
-    if (rules !== undefined) this.#userRules = rules
-    // Keep the last rules. Without them, the firewall would see another port than the one that they close.
-    else if (!this.#userRules.includes(unreadableChain))
-      this.#userRules = [...this.#userRules, unreadableChain]
-    await this.#apply([hostPart])
-  }
-
-  async #readUserRules(): Promise<UserRules> {
-    const kernel = this.#kernel
-    return (await Promise.all([new Iptables(kernel).readUserRules(), readNftablesRules(kernel)])).flat()
+    if (this.#host.setUserRules(rules)) await this.#apply([hostPart])
   }
 
   /** Periodically checks the state that kernel notifications do not cover. */
@@ -790,11 +720,11 @@ export class KernelDataPath implements DataPath {
     await this.#discardEnded()
     await this.updateMtus()
     await this.#restoreUplinks()
-    const isStale = !isDeepStrictEqual(this.#lastQuery, buildHostQuery(this.#tables, this.#addr))
-    if (isStale || this.#firewalld.problem !== undefined) this.#watch.invalidateHost()
+    if (this.#host.isStale(this.#tables) || this.#firewalld.problem !== undefined)
+      this.#watch.invalidateHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
-    const isDue = (await this.#proxy.hasDied()) || this.#ports.conditions.length > 0
-    if (isDue) this.#reservation = undefined
+    const isDue = await this.#ports.isDue()
+    if (isDue) this.#ports.invalidate()
     if (isDue || lacksUplink) await this.#apply(sharedParts)
     else if (this.#tunnel.isNeeded) await this.#apply([hostPart])
   }
@@ -818,7 +748,7 @@ export class KernelDataPath implements DataPath {
   #meshInput(): MeshInput | undefined {
     const { gateway } = this
     if (gateway === undefined || this.#isUnused) return undefined
-    const usable = this.#host.hasIpv6 ? gateway : withoutIpv6(gateway)
+    const usable = this.#host.reading.hasIpv6 ? gateway : withoutIpv6(gateway)
     // A starting container does not affect those two plans until the host knows it.
     const endpoints = this.endpoints()
     const sandboxes = new Set(endpoints.filter(isKnownToHost).map(({ sandbox }) => sandbox))
@@ -827,9 +757,9 @@ export class KernelDataPath implements DataPath {
       usable,
       this.#tables,
       this.#silent,
-      this.#host.underlay,
-      this.#userRules,
-      this.#host.routes,
+      this.#host.reading.underlay,
+      this.#host.userRules,
+      this.#host.reading.routes,
       ...local,
     )
   }
@@ -868,13 +798,11 @@ export class KernelDataPath implements DataPath {
   )
 
   async #planHost(): Promise<DesiredNamespace | undefined> {
-    // While this node uses no network, nothing watches the firewall, so do not cache its rules. If iptables or nft
-    // fails, the repair of the host's rules reports that.
-    if (this.#isUnused) this.#userRules = [unreadableChain]
-    else if (this.#userRules.includes(unreadableChain))
-      this.#userRules = await this.#readUserRules().catch(() => this.#userRules)
+    // While this node uses no network, nothing watches the firewall, so do not cache its rules.
+    if (this.#isUnused) this.#host.forgetUserRules()
+    else await this.#host.ensureUserRules()
     const tables = this.#tables
-    const { underlay } = this.#host
+    const { underlay } = this.#host.reading
     const input = this.#meshInput()
     const isIncomplete = tables === undefined
     const hadTunnel = this.#tunnel.isNeeded
@@ -887,11 +815,12 @@ export class KernelDataPath implements DataPath {
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
     // If a port moves to other host addresses, update its load balancer first. Otherwise a task that was published only
     // on the old addresses could get connections from the new ones.
-    if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], listPortsToReserve(input)))
-      await this.#parts.apply([gatewayNetworkId])
-    const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
+    const ports = input === undefined ? [] : listPortsToReserve(input)
+    if (this.#ports.haveMoved(ports)) await this.#parts.apply([gatewayNetworkId])
+    if (this.#hasSharedFailure) this.#ports.invalidate()
+    const reservation = this.#ports.reserve(input?.gateway, ports, !isIncomplete || this.#isUnused)
     const reserved = await reservation.reserved
-    if (input?.tables !== undefined) await this.#ports.keepRefused()
+    if (input?.tables !== undefined) await this.#ports.binder.keepRefused()
     if (this.#isUnused) return undefined
     const host = planHost({
       ...reservation,
@@ -902,22 +831,6 @@ export class KernelDataPath implements DataPath {
       hostAccess: input?.hostAccess ?? [],
     })
     return { ...this.#tunnel.plan(host), isIncomplete }
-  }
-
-  /**
-   * Reserves the published ports. Returns the last reservation if the ports and the gateway are unchanged, so that its
-   * rules are reused too.
-   */
-  #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
-    const last = this.#reservation
-    const gateway = input?.gateway
-    const ports = input === undefined ? [] : listPortsToReserve(input)
-    const mustRetry = this.#hasSharedFailure || this.#ports.conditions.length > 0
-    if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
-      return last
-    const reservation = { gateway, ports, reserved: this.#ports.reserve(ports, isComplete) }
-    this.#reservation = isComplete ? reservation : undefined
-    return reservation
   }
 
   /** Returns the desired state of the network namespace `part`, or undefined if it should not exist. */
@@ -937,7 +850,7 @@ export class KernelDataPath implements DataPath {
       ...this.#facts,
       silent: this.#silent,
       lacksProbes: ingressTable(tables) === undefined,
-      underlay: this.#host.underlay,
+      underlay: this.#host.reading.underlay,
       gateway: shared?.gateway,
       hostAccess: shared?.hostAccess?.find(({ networkId }) => networkId === part),
       network: table?.network ?? opened,
