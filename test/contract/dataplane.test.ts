@@ -73,19 +73,21 @@ test('multicast keeps a TTL of 255, which keepalived requires', { skip }, async 
   assert.equal(await client.call('discover', '10.0.2.11', '224.0.0.18', 5001, 10), 'c12 10')
 })
 
-test(
-  'containers of one host reach an address that one of them has added',
-  {
-    skip,
-    todo: 'Nothing reaches an address that a container adds itself, such as the virtual IP of keepalived.',
-  },
-  async (t) => {
-    await lab.setTables(all)
-    lab.run(1, 'ip -n c12 addr add 10.0.2.200/32 dev eth0')
-    t.after(() => lab.run(1, 'ip -n c12 addr del 10.0.2.200/32 dev eth0'))
-    assert.equal(await client.call('request', '10.0.2.200', port), 'c12 10.0.2.11')
-  },
-)
+test('containers of one host reach an address that one of them has added', { skip }, async (t) => {
+  await lab.setTables(all)
+  t.after(async () => {
+    lab.run(1, 'ip -n c12 -batch -', 'addr del 10.0.2.200/32 dev eth0\naddr del fd00:2::200/128 dev eth0\n')
+    await lab.hosts[0]?.call('reconcile')
+  })
+  lab.run(
+    1,
+    'ip -n c12 -batch -',
+    'addr add 10.0.2.200/32 dev eth0\naddr add fd00:2::200/128 dev eth0 nodad\n',
+  )
+  await lab.hosts[0]?.call('reconcile')
+  assert.equal(await client.call('request', '10.0.2.200', port), 'c12 10.0.2.11')
+  assert.equal(await client.call('request', 'fd00:2::200', port), 'c12 fd00:2::11')
+})
 
 test('a virtual IP balances across all containers, which see the client’s address', { skip }, async () => {
   await lab.setTables(all)

@@ -41,6 +41,9 @@ export const taskAddress6 = (offset: number): string =>
 export const taskSubnet = '241.0.0.0/8'
 export const taskSubnet6 = `${prefix6}:1::/64`
 
+/** Stands for a network's gateway address, in a packet on its way to the host. See `plan/host-access-rules.ts`. */
+export const hostAlias = '242.0.0.1'
+
 /** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */
 export const probePort = 9
 

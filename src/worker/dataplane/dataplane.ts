@@ -27,24 +27,35 @@ import type { DnsSupervisor } from './dns/supervisor.js'
 import { hasEncryptedPeers } from './encryption/peers.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
+import type { HostReading } from './host-reading.js'
 import { HostState } from './host-state.js'
 import { getNamespaceName, type DataPath, type Drift } from './interface.js'
-import { gatewayNetworkId, leadsToHost, listGatewayAddresses, type LocalEndpoint } from './local-endpoint.js'
+import {
+  admitsHost,
+  gatewayNetworkId,
+  leadsToHost,
+  listGatewayAddresses,
+  type LocalEndpoint,
+} from './local-endpoint.js'
 import { LocalStateSchema, type LocalState } from './local-state.js'
 import { namespaceAt } from './namespace-at.js'
 import { hostPart, Parts } from './parts.js'
-import { listHostAccess, type HostRoute } from './plan/host-access.js'
+import { includeAddedAddresses, type ContainerSetups } from './plan/container-setup.js'
+import { listHostAccess, withoutAccessRoutes } from './plan/host-access.js'
+import { listProjectPorts } from './plan/host-access-rules.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { planHost } from './plan/host.js'
 import { hasIpv6Mesh, ingressTable, planMesh, listPortsToReserve, type MeshInput } from './plan/mesh.js'
+import { describeHostAccess, describeSetups } from './plan/network-conditions.js'
 import { planOverlay } from './plan/overlay.js'
-import { computeMtu, hasIpv6, tunnelMtu, type Underlay } from './plan/underlay.js'
+import { computeMtu, hasIpv6, tunnelMtu } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
 import type { PublishedPort } from './plan/published.js'
 import { PortReservations } from './ports/reservations.js'
 import { SavedGateway } from './saved-gateway.js'
 import { filterUsableNodes, type UsableNodes } from './usable-nodes.js'
+import { SetupWatch } from './watch/setup-watch.js'
 import { DriftWatch } from './watch/drift-watch.js'
 import type { UserRules } from './user-rules/rule.js'
 
@@ -76,7 +87,7 @@ const withoutIpv6 = memoize((gateway: Gateway): Gateway => ({ ...gateway, subnet
 const shareGatewayAddress = (a: LocalEndpoint, b: LocalEndpoint) =>
   listGatewayAddresses(a).some((address) => listGatewayAddresses(b).includes(address))
 
-const isKnownToHost = (endpoint: LocalEndpoint) => leadsToHost(endpoint) || endpoint.isHostReachable === true
+const isKnownToHost = (endpoint: LocalEndpoint) => leadsToHost(endpoint) || admitsHost(endpoint)
 
 /**
  * Implements `DataPath` with the Linux kernel. It combines the network state that the managers send (the tables) with
@@ -124,6 +135,11 @@ export class KernelDataPath implements DataPath {
   readonly #ports: PortReservations
   readonly #numbering: GatewayNumbering
   readonly #watch: DriftWatch
+  readonly #containers: SetupWatch
+  /** The first reading of the inherited containers. A complete plan without it would remove what they have set up. */
+  #firstReading: Promise<void> | undefined
+  /** The host's addresses in overlay networks, as last applied. */
+  #accessAddresses = ''
   #gatewayRemovals = 0
   #closed = false
 
@@ -157,6 +173,15 @@ export class KernelDataPath implements DataPath {
     this.#parts = new Parts(env, kernel, (id) => this.#plan(id), this.#watch)
     this.#uplinks = new OverlayUplinks(kernel, this.#parts)
     this.#ports = new PortReservations(env, kernel, stateDir)
+    this.#containers = new SetupWatch(env, kernel, {
+      endpoints: () => this.endpoints(),
+      networks: this.#networks,
+      apply: async (endpoints) => {
+        const hasTables = endpoints.every(({ networkId }) => this.#tables?.networks.has(networkId))
+        await this.#apply(endpoints.flatMap((endpoint) => this.#partsWith(endpoint)))
+        return hasTables
+      },
+    })
     this.#host = new HostState(kernel, facts, addr)
     this.#numbering = new GatewayNumbering(env, this.#endpoints, (addresses) => {
       for (const id of sharedParts) this.#parts.staleConnections(id).handOut(addresses)
@@ -171,13 +196,14 @@ export class KernelDataPath implements DataPath {
     this.#inherited = endpoints
     await this.#readHost()
     this.#watch.start()
+    this.#firstReading = this.#containers.refreshAll()
     void this.#updateDns()
   }
 
   get description(): DataPathDescription {
     const { publicKey } = this.#tunnel
     const warnings = this.conditions.map(({ text }) => text)
-    const routedSubnets = listRoutedSubnets(this.#host.reading.routes)
+    const routedSubnets = listRoutedSubnets(withoutAccessRoutes(this.#host.reading.routes, this.gateway))
     return {
       addr: this.#addr,
       ...(this.#isBehindNat && { localAddr: this.#host.reading.underlay.address }),
@@ -207,8 +233,11 @@ export class KernelDataPath implements DataPath {
   }
 
   get conditions(): readonly NodeCondition[] {
+    const input = this.#meshInput()
     return [
       ...this.#ports.binder.conditions,
+      ...(input === undefined ? [] : describeHostAccess(input, this.#host.reading.routes)),
+      ...(input === undefined ? [] : describeSetups(input, this.endpoints(), this.#containers.setups)),
       ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false })),
     ]
   }
@@ -297,12 +326,27 @@ export class KernelDataPath implements DataPath {
    */
   async #apply(ids: readonly string[]): Promise<void> {
     await this.#parts.apply(ids)
+    if (ids.includes(gatewayNetworkId)) await this.#configureHostEnd()
+    if (ids.includes(hostPart)) await this.#reserveAtNewAddresses()
+  }
+
+  async #configureHostEnd(): Promise<void> {
     const device = this.gateway?.device
-    if (device === undefined || !ids.includes(gatewayNetworkId) || !this.#parts.lacks(hostPart, device))
-      return
+    if (device === undefined || !this.#parts.lacks(hostPart, device)) return
     this.#parts.expect(hostPart, device)
     await this.#parts.apply([hostPart])
     this.#ports.invalidate()
+  }
+
+  /** A port can be reserved at the gateway address of a project's network only once the host has that address. */
+  async #reserveAtNewAddresses(): Promise<void> {
+    const addresses = (this.#meshInput()?.hostAccess ?? []).map(({ gateway }) => gateway).join()
+    if (addresses === this.#accessAddresses) return
+    this.#accessAddresses = addresses
+    // The update that has just ended may have had an older plan.
+    await this.#parts.apply([hostPart])
+    this.#ports.invalidate()
+    await this.#parts.apply([hostPart])
   }
 
   #updateZones(): Promise<void> {
@@ -328,6 +372,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async setTables(sent: NetworkTables): Promise<void> {
+    if (this.#tables === undefined) await this.#firstReading
     const tables = { ...sent, nodes: this.#usableNodes(sent) }
     const before = this.#tables
     const getAddr = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
@@ -345,6 +390,7 @@ export class KernelDataPath implements DataPath {
     )
     const parts = [...changed, ...this.#sharedIf(concernsHost(before, tables))]
     await Promise.all([this.#apply(parts), this.#updateDns()])
+    await this.#containers.applyRoutes().catch((error: unknown) => this.#logRetry(error))
     const [earlier, ingress] = [ingressTable(before), ingressTable(tables)]
     if (earlier !== undefined && ingress !== undefined && earlier !== ingress)
       await resetStalledProxies(this.#connectionFacts(), earlier, ingress)
@@ -429,10 +475,11 @@ export class KernelDataPath implements DataPath {
     if (!this.#endpoints.has(id)) await this.#vacate(given)
     const { gateway } = this
     const isRouted = wantsDefaultRoute && gateway !== undefined && this.#canRoute(networkId, gateway)
-    if (gateway !== undefined && (isRouted || given.isHostReachable === true))
+    if (gateway !== undefined && (isRouted || admitsHost(given)))
       await this.#uplinks.ensure(networkId, gateway.mtu)
     const endpoint = isRouted ? { ...given, gatewayAddresses: this.#numbering.choose(gateway) } : given
     this.#endpoints.set(id, endpoint)
+    this.#containers.update()
     this.#parts.expect(networkId, device)
     await Promise.all([this.#apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
     const problem = this.#parts.lacks(networkId, device)
@@ -521,6 +568,7 @@ export class KernelDataPath implements DataPath {
     const update = () => Promise.all([this.#apply(this.#partsWith(endpoint)), this.#updateDns()])
     if (deleteDevice === undefined) {
       this.#endpoints.delete(endpointId)
+      this.#containers.update()
       await Promise.all([update(), this.#save()])
       return
     }
@@ -528,6 +576,7 @@ export class KernelDataPath implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
+    this.#containers.update()
     // Update the firewall rules and DNS in the background. A new container can safely reuse the addresses, because
     // changes to a namespace run in order, so its setup comes after this cleanup.
     const cleanUp = () => void update().catch((error: unknown) => this.#logRetry(error))
@@ -630,6 +679,7 @@ export class KernelDataPath implements DataPath {
   async reconcile(): Promise<readonly Drift[]> {
     if (this.#isUnused) return []
     await this.#readHost()
+    await this.#containers.refreshAll()
     const drifts = await this.#parts.repair(this.#partIds())
     await this.#setUserRules(await this.#host.readUserRules().catch(() => undefined))
     await this.#apply([gatewayNetworkId])
@@ -651,6 +701,7 @@ export class KernelDataPath implements DataPath {
     if (this.#closed) return
     this.#closed = true
     this.#watch.close()
+    this.#containers.close()
     await this.#parts.close()
     await this.#dns?.close()
     this.#ports.binder.close()
@@ -665,6 +716,7 @@ export class KernelDataPath implements DataPath {
     this.#usable = undefined
     this.#networks.clear()
     this.#endpoints.clear()
+    this.#containers.update()
     await this.#updateDns()
     await this.#dns?.remove()
     await this.#parts.apply([...open, hostPart])
@@ -702,14 +754,17 @@ export class KernelDataPath implements DataPath {
     await this.#readHost()
     // Any change can affect published ports, and the networks that the host reaches. The others need only the underlay.
     const isSame = isDeepStrictEqual(underlay, this.#host.reading.underlay)
-    const reachable = this.endpoints().flatMap(({ networkId, isHostReachable }) =>
-      isHostReachable ? networkId : [],
-    )
-    await this.#apply(isSame ? [...sharedParts, ...reachable] : this.#partIds())
+    await this.#apply(isSame ? this.#partsWithHost() : this.#partIds())
+  }
+
+  #partsWithHost(): readonly string[] {
+    return [...sharedParts, ...this.endpoints().flatMap((one) => (admitsHost(one) ? one.networkId : []))]
   }
 
   async #setUserRules(rules: UserRules | undefined): Promise<void> {
-    if (this.#host.setUserRules(rules)) await this.#apply([hostPart])
+    if (!this.#host.setUserRules(rules)) return
+    // The rules also decide under which address the host sees the containers of a project.
+    await this.#apply(this.endpoints().some(admitsHost) ? this.#partsWithHost() : [hostPart])
   }
 
   /** Periodically checks the state that kernel notifications do not cover. */
@@ -727,6 +782,7 @@ export class KernelDataPath implements DataPath {
     if (isDue) this.#ports.invalidate()
     if (isDue || lacksUplink) await this.#apply(sharedParts)
     else if (this.#tunnel.isNeeded) await this.#apply([hostPart])
+    await this.#containers.maintain()
   }
 
   #partIds(): readonly string[] {
@@ -757,9 +813,9 @@ export class KernelDataPath implements DataPath {
       usable,
       this.#tables,
       this.#silent,
-      this.#host.reading.underlay,
+      this.#host.reading,
       this.#host.userRules,
-      this.#host.reading.routes,
+      this.#containers.setups,
       ...local,
     )
   }
@@ -769,19 +825,20 @@ export class KernelDataPath implements DataPath {
       gateway: Gateway,
       tables: NetworkTables | undefined,
       silent: ReadonlySet<string>,
-      underlay: Underlay,
+      { underlay, routes, addresses: hostAddresses }: HostReading,
       userRules: UserRules,
-      routes: readonly HostRoute[],
+      setups: ContainerSetups,
       ...local: readonly (DataPathNetwork | LocalEndpoint)[]
     ): MeshInput => {
       const endpoints = local.filter((endpoint) => 'sandbox' in endpoint)
       const { idleTimeouts } = this.#facts
       const hostAccess = listHostAccess({
-        endpoints,
+        endpoints: includeAddedAddresses(endpoints, tables, setups),
         networks: this.#networks,
         hostRoutes: routes,
         nodeAddresses: [...(tables?.nodes.values() ?? [])].map(({ addr }) => addr),
-        device: gateway.device,
+        gateway,
+        namedSources: userRules.flatMap(({ sources = [] }) => sources),
       })
       return {
         gateway,
@@ -793,6 +850,7 @@ export class KernelDataPath implements DataPath {
         idleTimeouts,
         userRules,
         hostAccess,
+        hostAddresses,
       }
     },
   )
@@ -822,13 +880,15 @@ export class KernelDataPath implements DataPath {
     const reserved = await reservation.reserved
     if (input?.tables !== undefined) await this.#ports.binder.keepRefused()
     if (this.#isUnused) return undefined
+    const hostAccess = input?.hostAccess ?? []
     const host = planHost({
       ...reservation,
       tables,
       underlay,
       reserved,
       idleTimeouts: this.#facts.idleTimeouts,
-      hostAccess: input?.hostAccess ?? [],
+      hostAccess,
+      projectPorts: listProjectPorts(ports, hostAccess),
     })
     return { ...this.#tunnel.plan(host), isIncomplete }
   }
@@ -853,6 +913,8 @@ export class KernelDataPath implements DataPath {
       underlay: this.#host.reading.underlay,
       gateway: shared?.gateway,
       hostAccess: shared?.hostAccess?.find(({ networkId }) => networkId === part),
+      // Without the table, a container could get the address of a task on another node.
+      setups: table && this.#containers.setups,
       network: table?.network ?? opened,
       endpoints: table?.endpoints ?? new Map(),
       services: table?.services ?? new Map(),

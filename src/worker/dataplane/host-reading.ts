@@ -1,6 +1,6 @@
 // Reads the addresses and routes of the host, on which the plans depend.
 import type { NetworkTables } from '../../model/networks/data-path.js'
-import { findUnderlay, hostRoutes, isIpv6Enabled } from './apply/host-addresses.js'
+import { findUnderlay, hostRoutes, isIpv6Enabled, listHostAddresses } from './apply/host-addresses.js'
 import type { Kernel } from './apply/kernel.js'
 import type { HostFacts } from './apply/probe.js'
 import type { HostRoute } from './plan/host-access.js'
@@ -12,6 +12,7 @@ export interface HostReading {
   readonly routes: readonly HostRoute[]
   /** The addresses from which the host's own connections can come. */
   readonly sources: readonly string[]
+  readonly addresses: readonly string[]
   readonly hasIpv6: boolean
 }
 
@@ -45,6 +46,7 @@ export async function readHost(
     underlay: encryption === undefined ? underlay : { ...underlay, encryption },
     routes,
     sources: listSourceAddresses(),
+    addresses: await listHostAddresses(kernel),
     hasIpv6: facts.ipv6 && isIpv6Enabled(),
   }
 }

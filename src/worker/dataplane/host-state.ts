@@ -25,7 +25,13 @@ export class HostState {
     this.#kernel = kernel
     this.#facts = facts
     this.#addr = addr
-    this.#reading = { underlay: { address: addr, mtu: 1500 }, routes: [], sources: [], hasIpv6: false }
+    this.#reading = {
+      underlay: { address: addr, mtu: 1500 },
+      routes: [],
+      sources: [],
+      addresses: [],
+      hasIpv6: false,
+    }
   }
 
   get reading(): HostReading {

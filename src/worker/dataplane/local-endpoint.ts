@@ -27,6 +27,8 @@ export interface LocalEndpoint {
   readonly gatewayAddresses?: readonly string[]
   /** Set if the host may connect to the container's overlay address. */
   readonly isHostReachable?: true
+  /** Set if the container and its host see each other at their addresses in this network, as under Compose. */
+  readonly fromCompose?: true
   /** Host ports that are published only for this container (mode `host`). Only an endpoint that `leadsToHost` has them. */
   readonly hostPorts?: readonly PortMapping[]
   /** Upstream DNS servers that the user configured for this container. If absent, the host's servers are used. */
@@ -56,6 +58,10 @@ export const gatewayNetworkId = 'gateway'
 /** Whether the container's packets for the host and the outside take this interface. */
 export const leadsToHost = ({ networkId, gatewayAddresses }: LocalEndpoint): boolean =>
   networkId === gatewayNetworkId || gatewayAddresses !== undefined
+
+/** Whether the host may be in the endpoint's network, even if another one has the container's default route. */
+export const admitsHost = ({ isHostReachable, fromCompose }: LocalEndpoint): boolean =>
+  isHostReachable === true || fromCompose === true
 
 /** Returns the addresses of `docker_gwbridge` that belong to an endpoint. */
 export const listGatewayAddresses = (endpoint: LocalEndpoint): readonly string[] =>

@@ -2,6 +2,7 @@
 // path, which is Skep's implementation of overlay networks.
 import {
   addressOption,
+  composeOption,
   dnsServersOption,
   driverName,
   driverOptions,
@@ -23,6 +24,7 @@ import {
   hasOverlayRoute,
   isEnclosedSite,
   isHostReachable,
+  meetsHostAsInCompose,
   isPublished,
   listOverlayNetworks,
   unlistedNetwork,
@@ -56,6 +58,7 @@ export const dataPathDriver: OverlayDriver = {
         ...(isPublished(task) && hasEngineRoute(task) && { [secondaryOption]: 'true' }),
         ...(needsNoGateway && { [routedOption]: 'true' }),
         ...(attachment && isHostReachable(task, attachment) && { [hostReachableOption]: 'true' }),
+        ...(attachment && meetsHostAsInCompose(task, attachment) && { [composeOption]: 'true' }),
         ...(mac !== undefined && { [macOption]: mac }),
         ...(servers.length > 0 && { [dnsServersOption]: servers.join(',') }),
       },

@@ -113,6 +113,14 @@ export function isHostReachable(task: Pick<AssignedTask, 'origin'>, { network }:
   return task.origin?.fromCompose === true && network.spec.IPAM?.Config?.some(({ Subnet }) => Subnet) === true
 }
 
+/** True if the task calls its host from its address in this network, and sees the host at the network's gateway. */
+export function meetsHostAsInCompose(
+  task: Pick<AssignedTask, 'origin'>,
+  { network }: AssignedNetwork,
+): boolean {
+  return task.origin?.fromCompose === true && mayHaveDefaultRoute(dataPathNetwork(network))
+}
+
 /**
  * Returns the IPAM settings for an engine network that only one task uses, with that task's address as the whole range.
  * Such networks can share a subnet, because their ranges differ and they have no gateway. Docker before 28 always

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { getNamespaceName } from '../../../src/worker/dataplane/interface.js'
+import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
 import type {
   DataPathEndpoint,
   DataPathNode,
@@ -38,11 +39,12 @@ export class DataPathLab {
     this.hosts = machines.all.map(({ number }) => this.#start(number))
   }
 
-  static async create(count: number): Promise<DataPathLab> {
+  /** @param withTimers lets the data paths react to the kernel's notifications. */
+  static async create(count: number, withTimers = false): Promise<DataPathLab> {
     const machines = await Hosts.create(Array.from({ length: count }, () => ({})))
     const lab = new DataPathLab(machines, mkdtempSync(join(tmpdir(), 'skep-dataplane-')))
     try {
-      const problems = await Promise.all(lab.hosts.map((host) => host.call('open')))
+      const problems = await Promise.all(lab.hosts.map((host) => host.call('open', withTimers)))
       assert.deepEqual(
         problems,
         problems.map(() => undefined),
@@ -110,8 +112,12 @@ export class DataPathLab {
     )
   }
 
-  /** Creates a container with the addresses 10.0.2.`last` and fd00:2::`last`, which runs `traffic-process`. */
-  async container(host: number, last: number): Promise<TrafficClient> {
+  /**
+   * Creates a container with the addresses 10.0.2.`last` and fd00:2::`last`, which runs `traffic-process`.
+   * @param task gives it the interface and the routes of a task, with these settings. That needs a gateway network.
+   */
+  async container(host: number, last: number, task?: Partial<LocalEndpoint>): Promise<TrafficClient> {
+    const device = `${task === undefined ? 'vo' : 'sko'}${last}`
     const name = `c${last}`
     const addresses = [`10.0.2.${last}`, `fd00:2::${last}`]
     const mac = `02:42:0a:00:02:${last.toString(16).padStart(2, '0')}`
@@ -119,32 +125,49 @@ export class DataPathLab {
     this.run(host, `ip netns add ${name}`)
     this.run(
       host,
-      `ip -n ${outside} link add vo${last} mtu 1450 type veth peer name eth0 mtu 1450 address ${mac} netns ${name}`,
+      `ip -n ${outside} link add ${device} mtu 1450 type veth peer name eth0 mtu 1450 address ${mac} netns ${name}`,
     )
     const inside = [
       'link set lo up',
       'link set eth0 up',
-      `addr add ${addresses[0]}/32 dev eth0`,
+      `addr add ${addresses[0]}/${task === undefined ? 32 : 24} dev eth0`,
       `addr add ${addresses[1]}/128 dev eth0 nodad`,
       'route add 10.0.2.1/32 dev eth0 scope link',
-      'route add 10.0.2.0/24 via 10.0.2.1 dev eth0',
+      ...(task === undefined ? ['10.0.2.0/24'] : ['10.0.2.0/25', '10.0.2.128/25', 'default']).map(
+        (destination) => `route add ${destination} via 10.0.2.1 dev eth0`,
+      ),
       'route add fd00:2::1/128 dev eth0',
       'route add fd00:2::/64 via fd00:2::1 dev eth0',
     ]
     this.run(host, `ip -n ${name} -batch -`, `${inside.join('\n')}\n`)
-    await this.hosts[host - 1]?.call('attach', {
-      id: name,
-      networkId: network.id,
-      sandbox: `/run/netns/${name}`,
-      device: `vo${last}`,
-      mac,
-      addresses,
-    })
+    await this.hosts[host - 1]?.call(
+      'attach',
+      {
+        id: name,
+        networkId: network.id,
+        sandbox: `/run/netns/${name}`,
+        device,
+        mac,
+        addresses,
+        ...task,
+      },
+      task !== undefined,
+    )
     const { wrap } = this.#machines.host(host)
-    const traffic = new TrafficClient(
+    return this.#startTraffic(
       (command, ...args) => wrap('nsenter', `--net=/run/netns/${name}`, command, ...args),
       name,
     )
+  }
+
+  /** Runs `traffic-process` on a host, or on the machine in its LAN that has the address 10.201.0.254. */
+  traffic(place: number | 'outside'): TrafficClient {
+    const { wrap } = place === 'outside' ? this.#machines.outside : this.#machines.host(place)
+    return this.#startTraffic(wrap, place === 'outside' ? place : 'host')
+  }
+
+  #startTraffic(...args: ConstructorParameters<typeof TrafficClient>): TrafficClient {
+    const traffic = new TrafficClient(...args)
     this.#traffic.push(traffic)
     return traffic
   }

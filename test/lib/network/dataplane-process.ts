@@ -12,8 +12,9 @@ import { serveCalls } from '../hosts/call-process.js'
 /** The data path of one host, for `CallProcess`. Its only argument is the directory of its state. */
 
 const system = systemEnv(silentLog)
-/** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
-const env: Env = { ...system, after: () => () => undefined }
+/** By default, timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
+let hasTimers = false
+const env: Env = { ...system, after: (...args) => (hasTimers ? system.after(...args) : () => undefined) }
 
 let opened: DataPath | undefined
 
@@ -24,7 +25,8 @@ function dataplane(): DataPath {
 
 const calls = {
   /** Opens the data path. Returns the reason if this host cannot run overlay networks. */
-  async open(): Promise<string | undefined> {
+  async open(withTimers = false): Promise<string | undefined> {
+    hasTimers = withTimers
     try {
       opened = await openDataPath({ env, stateDir: process.argv[2] ?? '', addr: '' })
       return undefined
@@ -38,7 +40,9 @@ const calls = {
   openNetwork: (network: DataPathNetwork) => dataplane().openNetwork(network),
   openGateway: (settings: GatewaySettings) => dataplane().openGateway(settings),
   closeNetwork: (id: string) => dataplane().closeNetwork(id),
-  attach: (endpoint: LocalEndpoint) => dataplane().attach(endpoint),
+  attach: (endpoint: LocalEndpoint, wantsDefaultRoute = false) =>
+    dataplane().attach(endpoint, wantsDefaultRoute),
+  conditions: () => dataplane().conditions,
   detach: (id: string) => dataplane().detach(id),
   reconcile: () => dataplane().reconcile(),
   endpoints: () => dataplane().endpoints(),

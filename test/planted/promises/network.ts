@@ -19,6 +19,20 @@ export const networkPromises: readonly ProductPromise[] = [
           name: 'the options of docker_gwbridge apply as in Docker',
         },
       },
+      {
+        name: 'an allocated subnet opens all ports to the host',
+        edits: [
+          {
+            file: 'src/worker/dataplane/plan/host-access.ts',
+            text: 'const addresses = reachable.flatMap(',
+            replacement: 'const addresses = containers.flatMap(',
+          },
+        ],
+        noticedBy: {
+          file: 'unit/worker/dataplane/host-access.test.ts',
+          name: 'an allocated subnet opens no port, and the host gets none where LANs are common',
+        },
+      },
     ],
   },
   {

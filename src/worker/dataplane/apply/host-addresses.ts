@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { formatIpSubnet, parseIpOrSubnet } from '../../../model/networks/ip.js'
+import { isIpv6 } from '../addresses.js'
 import { ownProtocol } from '../netlink/entries.js'
 import type { HostRoute } from '../plan/host-access.js'
 import type { Underlay } from '../plan/underlay.js'
@@ -64,6 +65,14 @@ export async function hostRoutes(runner: CommandRunner): Promise<readonly HostRo
     if (protocol === String(ownProtocol)) return []
     return { subnet, device, ...(via !== undefined && { via }), isDown: flags?.includes('linkdown') === true }
   })
+}
+
+/** Lists the host's IPv4 addresses, except loopback. Node.js would omit those of an idle `docker0`. */
+export async function listHostAddresses(runner: CommandRunner): Promise<readonly string[]> {
+  const interfaces = await queryIp<Interface>(runner, 'addr', 'show')
+  return interfaces
+    .flatMap(({ addr_info = [] }) => addr_info.flatMap(({ local }) => local ?? []))
+    .filter((address) => !isIpv6(address) && !address.startsWith('127.'))
 }
 
 /** Lists the IPv4 routes, widest first. Omits Docker's bridges, which change often and lead to no other host. */

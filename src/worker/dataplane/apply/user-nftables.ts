@@ -1,5 +1,5 @@
 import { CommandError, type CommandRunner } from './command-runner.js'
-import { findForwardTables, findPortSets, parseNftTable } from '../user-rules/nftables-listing.js'
+import { findUserTables, findPortSets, parseNftTable } from '../user-rules/nftables-listing.js'
 import { unreadableChain, type UserRules } from '../user-rules/rule.js'
 
 /** Reads the user's forward chains in nftables. Returns `unreadableChain` if `nft` fails, as during a reload. */
@@ -13,7 +13,7 @@ export async function readNftablesRules(runner: CommandRunner): Promise<UserRule
 }
 
 async function readTables(runner: CommandRunner): Promise<UserRules> {
-  const tables = findForwardTables(await runner.run('nft', ['list', 'chains']))
+  const tables = findUserTables(await runner.run('nft', ['list', 'chains']))
   const chains = await Promise.all(
     tables.map(async (table) => {
       const names = [table.family, table.name]

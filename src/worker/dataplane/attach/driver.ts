@@ -8,7 +8,13 @@ import { proxyNetwork } from '../../../model/services/sites.js'
 import { deriveMac } from '../addresses.js'
 import { gatewayNetworkName, type Gateway } from '../gateway.js'
 import { getNamespaceName, type DataPath } from '../interface.js'
-import { gatewayNetworkId, leadsToHost, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
+import {
+  admitsHost,
+  gatewayNetworkId,
+  leadsToHost,
+  type PortMapping,
+  type LocalEndpoint,
+} from '../local-endpoint.js'
 import type { Kernel } from '../apply/kernel.js'
 import {
   createValidator,
@@ -44,6 +50,8 @@ export const secondaryOption = 'skep.secondary'
 export const routedOption = 'skep.routed'
 /** Endpoint option that is set if the host may connect to the container's address. */
 export const hostReachableOption = 'skep.host-reachable'
+/** Endpoint option that is set if the container and its host see each other as under Compose. */
+export const composeOption = 'skep.compose'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
 /**
@@ -74,6 +82,7 @@ interface PlannedEndpoint extends Pick<
   | 'isSecondary'
   | 'isRouted'
   | 'isHostReachable'
+  | 'fromCompose'
 > {}
 
 export interface DriverOptions {
@@ -190,6 +199,7 @@ export class NetworkDriver {
       ...(textOption(Options, secondaryOption) !== undefined && { isSecondary: true }),
       ...(textOption(Options, routedOption) !== undefined && { isRouted: true }),
       ...(textOption(Options, hostReachableOption) !== undefined && { isHostReachable: true }),
+      ...(textOption(Options, composeOption) !== undefined && { fromCompose: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
     // Return only the values that we chose. The engine rejects a response that echoes an address from its request.
@@ -276,7 +286,7 @@ export class NetworkDriver {
     // Make sure that the network is set up in the kernel. After a reboot, it exists only in the engine's records.
     const network = purpose.kind === 'overlay' ? purpose.network : undefined
     const wantsDefaultRoute = network !== undefined && this.#wantsDefaultRoute(endpoint, network)
-    if (network === undefined || wantsDefaultRoute || endpoint.isHostReachable === true)
+    if (network === undefined || wantsDefaultRoute || admitsHost(endpoint))
       await this.#dataPath.openGateway(this.#gateway.settings)
     if (network !== undefined) {
       await this.#openings.get(network.id)

@@ -5,6 +5,7 @@
 
 export {
   addressOption,
+  composeOption,
   dnsServersOption,
   linksOption,
   macOption,

@@ -32,6 +32,7 @@ export interface NamespaceSpec {
     readonly mac?: string | undefined
     readonly interfaceName?: string | undefined
     readonly isHostReachable?: boolean
+    readonly fromCompose?: boolean
   }[]
   /** True if the routing mesh sends traffic to the task. */
   readonly isPublished: boolean
@@ -121,13 +122,14 @@ export class NamedNamespaces {
     const sorted = networks.toSorted((a, b) => Number(b === routed) - Number(a === routed))
     const numbered = numberInterfaces(spec)
     for (const member of sorted) {
-      const { network, addresses, mac, isHostReachable } = member
+      const { network, addresses, mac, isHostReachable, fromCompose } = member
       await this.#dataPath.openNetwork(network)
       const name = member.interfaceName ?? numbered.next().value
       const endpoint = {
         ...buildEndpoint(taskId, network.id, addresses),
         ...(mac !== undefined && { mac }),
         ...(isHostReachable === true && { isHostReachable }),
+        ...(fromCompose === true && { fromCompose }),
       }
       const added = {
         name,

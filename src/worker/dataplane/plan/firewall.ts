@@ -4,6 +4,7 @@ import { byFamily, families, getFamily } from './families.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import type { HostAccess } from './host-access.js'
 import { nftChain, nftSet } from './nft.js'
+import { groupBy } from '../../../env/group-by.js'
 import { memoize } from '../../../env/memoize.js'
 import { uplinkDevice } from './uplink.js'
 import type { PortMapping } from '../local-endpoint.js'
@@ -33,7 +34,15 @@ export function buildGatewayFirewall(
   hostAccess: readonly HostAccess[] = [],
 ): readonly string[] {
   const isolated = gatewayEndpoints.filter((endpoint) => endpoint.isolated).map(({ device }) => `"${device}"`)
+  const ownAddresses = groupBy(
+    hostAccess.flatMap(({ members }) => members),
+    ({ gatewayAddress }) => gatewayAddress,
+  )
   const targets = published.map((container) => listTargets(container))
+  // The host also reaches a published port at the container's own address.
+  for (const { gatewayEndpoint, ports } of published)
+    for (const { address } of ownAddresses.get(gatewayEndpoint.addresses[0] ?? '') ?? [])
+      targets.push(byFamily(ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`)))
   const acceptTargets = families.map(
     ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,
   )

@@ -10,6 +10,7 @@ import {
 import { getFamily } from './families.js'
 import { buildFirewallPortChains, buildFirewallPortMaps } from './firewall-ports.js'
 import { buildHostFirewall, tunnelFirewall } from './firewall.js'
+import { buildHostAccessRules, keepHostSource } from './host-access-rules.js'
 import { buildLoopbackRules } from './loopback.js'
 import { buildRoute } from './mesh-nodes.js'
 import { listRouters, type MeshInput } from './mesh.js'
@@ -25,6 +26,8 @@ export interface HostInput extends Pick<MeshInput, 'tables' | 'underlay' | 'idle
   readonly gateway: Gateway | undefined
   readonly ports: readonly PublishedPort[]
   readonly reserved: ReservedPorts
+  /** The result of `listProjectPorts`. */
+  readonly projectPorts?: readonly PublishedPort[]
 }
 
 /**
@@ -42,6 +45,7 @@ export function planHost({
   reserved,
   idleTimeouts,
   hostAccess = [],
+  projectPorts = [],
 }: HostInput): DesiredNamespace {
   const betweenNodes = [
     tunnelFirewall,
@@ -68,21 +72,19 @@ export function planHost({
       ...(subnets.length > 1 && { 'net.ipv6.conf.all.forwarding': '1' }),
     },
     // Servers such as PostgreSQL (`samenet`) derive their allow lists from the prefix length.
-    addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixLength(subnet, gateway) })),
-    routes: [
-      ...subnets.flatMap(({ subnet, router }) =>
-        splitSubnet(subnet).map((destination) => buildRoute(destination, device, router)),
-      ),
-      // Without a next hop, the user can name a container as one. The halves leave room for a route of the user's own.
-      ...hostAccess.flatMap(({ subnet }) =>
-        splitSubnet(subnet).map((destination) => buildRoute(destination, device)),
-      ),
-    ],
+    addresses: [...subnets, ...hostAccess].map(({ subnet, gateway }) => ({
+      device,
+      address: withPrefixLength(subnet, gateway),
+    })),
+    routes: subnets.flatMap(({ subnet, router }) =>
+      splitSubnet(subnet).map((destination) => buildRoute(destination, device, router)),
+    ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), owners },
     nftables: [
       portRules(translated, reserved, gateway, idleTimeouts),
       ...firewallPortMaps(translated, reserved),
+      ...buildHostAccessRules(hostAccess, projectPorts, gateway),
       translationRules(gateway),
       ...betweenNodes,
     ].join(''),
@@ -137,6 +139,7 @@ const translationRules = memoize((gateway: Gateway): string =>
     nftChain('sk_post', [
       // Runs after iptables, so that the user's own SNAT rules win.
       'type nat hook postrouting priority 101; policy accept;',
+      keepHostSource(gateway),
       ...gateway.subnets.flatMap((subnet) => sourceRules(gateway.device, subnet)),
     ]),
     nftChain('sk_in', [

@@ -15,12 +15,13 @@ import { replyRoutes } from './mesh-replies.js'
 import { buildMeshRules } from './mesh-filter.js'
 import { listGatewayEndpoints, type GatewayEndpoint } from './gateway-endpoints.js'
 import type { HostAccess } from './host-access.js'
+import { buildAccessEntries, buildAccessTranslations } from './host-access-rules.js'
 import { isLocalTask, meshDevice, buildMeshEntries, buildMesh, buildRoute } from './mesh-nodes.js'
 import { routing4, routing6 } from './overlay.js'
 import { hostModePorts, listIngressPorts, isPort, parseProtocol, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
 import { computeMtu, type Underlay } from './underlay.js'
-import { getUplinkPeer, hostMac, overlayUplinkMacs, uplinkDevice, uplinkMac } from './uplink.js'
+import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { buildVxlanReceiverRules } from './vxlan-senders.js'
 import { buildOwnerEntries, type DesiredEntries, type DesiredNamespace } from './desired.js'
 import { selectRulesFor } from './user-rules.js'
@@ -49,6 +50,8 @@ export interface MeshInput {
   readonly idleTimeouts: boolean
   readonly userRules?: UserRules
   readonly hostAccess?: readonly HostAccess[]
+  /** The host's IPv4 addresses. */
+  readonly hostAddresses?: readonly string[]
 }
 
 /** Whether this node can exchange IPv6 connections to published ports with other nodes. */
@@ -151,7 +154,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     rules: [],
     groups: [
       ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, gateway)),
-      ...hostAccess.map(hostAccessEntries),
+      ...hostAccess.map((access) => buildAccessEntries(access, gateway)),
       ...(mesh === undefined ? [] : buildMeshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
@@ -160,12 +163,15 @@ export function planMesh(input: MeshInput): DesiredNamespace {
       owners: new Map([
         ...subnets.flatMap(({ gateway, router }) => buildOwnerEntries(uplinkDevice, [gateway, router])),
         ...gatewayEndpoints.flatMap(({ id, addresses }) => buildOwnerEntries(id, addresses)),
-        ...hostAccess.flatMap(({ networkId, addresses }) => buildOwnerEntries(networkId, addresses)),
+        ...hostAccess.flatMap(({ networkId, addresses, members }) =>
+          buildOwnerEntries(networkId, [...addresses, ...members.map(({ address }) => address)]),
+        ),
         ...remote.flatMap(({ id, addresses }) => buildOwnerEntries(id, addresses)),
       ]),
     },
     nftables: [
       buildMeshRules(gateway, mesh, ports),
+      ...buildAccessTranslations(hostAccess, gateway, input.hostAddresses ?? []),
       ...buildGatewayFirewall(gateway, gatewayEndpoints, published, hostAccess),
       ...(mesh === undefined
         ? []
@@ -204,15 +210,6 @@ const endpointEntries = memoize(
 
 /** By default, the kernel delays its ARP replies for other hosts by up to 0.8 s. */
 const answerAtOnce = (device: string) => ({ [`net.ipv4.neigh.${device}.proxy_delay`]: '0' })
-
-function hostAccessEntries({ networkId, subnet, gateway, routes }: HostAccess): Partial<DesiredEntries> {
-  const device = getUplinkPeer(networkId)
-  const destinations = [subnet, ...routes.map(({ destination }) => destination)]
-  return {
-    routes: destinations.map((destination) => buildRoute(destination, device, gateway)),
-    neighbours: [{ device, address: gateway, mac: overlayUplinkMacs.inner }],
-  }
-}
 
 export const ingressTable = (tables: NetworkTables | undefined): NetworkTable | undefined =>
   [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)

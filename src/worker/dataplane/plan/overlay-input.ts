@@ -6,6 +6,7 @@ import type {
 } from '../../../model/networks/data-path.js'
 import type { Gateway } from '../gateway.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
+import type { ContainerSetups } from './container-setup.js'
 import type { HostAccess } from './host-access.js'
 import type { Underlay } from './underlay.js'
 
@@ -30,6 +31,7 @@ export interface OverlayInput {
   /** Undefined until the engine has a gateway network. */
   readonly gateway?: Gateway | undefined
   readonly hostAccess?: HostAccess | undefined
+  readonly setups?: ContainerSetups | undefined
   readonly ipv6: boolean
   /** Whether the kernel supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean

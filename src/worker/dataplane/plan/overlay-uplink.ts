@@ -1,4 +1,4 @@
-import { isIpv6 } from '../addresses.js'
+import { hostAlias, isIpv6 } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 import type { DesiredEntries } from './desired.js'
 import { families } from './families.js'
@@ -50,13 +50,16 @@ export function buildUplinkRules(
   gateway: Gateway,
   gateways: readonly string[],
 ): readonly string[] {
-  const pairs = local.flatMap(({ addresses, gatewayAddresses = [] }) =>
-    gatewayAddresses.flatMap((outer) => {
-      const inner = addresses.find((address) => isIpv6(address) === isIpv6(outer))
-      return inner === undefined ? [] : { inner, outer }
-    }),
+  const pairs = local.flatMap(({ addresses, gatewayAddresses = [], fromCompose }) =>
+    gatewayAddresses.flatMap((outer) =>
+      addresses
+        .filter((address) => isIpv6(address) === isIpv6(outer))
+        .map((inner, at) => ({ inner, outer, isFirst: at === 0, fromCompose })),
+    ),
   )
   const [{ gateway: host }] = gateway.subnets
+  const mayCall = hostAccess !== undefined && !network.internal && !gateway.settings.Internal
+  const callers = local.flatMap(({ addresses, fromCompose }) => (mayCall && fromCompose ? addresses : []))
   const routed = network.internal ? [] : (hostAccess?.routes ?? [])
   return [
     ...families.flatMap(({ name, type, is }) => {
@@ -75,16 +78,31 @@ export function buildUplinkRules(
         nftMap(
           name('sk_inward'),
           `${type} : ${type}`,
-          own.map(({ inner, outer }) => `${outer} : ${inner}`),
+          own.flatMap(({ inner, outer, isFirst }) => (isFirst ? `${outer} : ${inner}` : [])),
+        ),
+        nftSet(
+          name('sk_of-compose'),
+          type,
+          own.flatMap(({ inner, fromCompose }) => (fromCompose ? inner : [])),
         ),
       ]
     }),
+    nftSet(
+      'sk_callers',
+      'ipv4_addr',
+      callers.filter((address) => !isIpv6(address)),
+    ),
     nftChain('sk_uplink-pre', [
       'type nat hook prerouting priority -101; policy accept;',
       ...families.map(
         ({ ip, name }) => `iifname ${uplink} dnat ${ip} to ${ip} daddr map @${name('sk_inward')}`,
       ),
       // Programs look for the host at their default gateway.
+      ...(hostAccess === undefined
+        ? []
+        : [
+            `ip saddr @sk_callers ip daddr ${hostAccess.gateway} meta l4proto { tcp, udp, sctp } dnat ip to ${hostAlias}`,
+          ]),
       ...families.flatMap(({ ip, name, is }) => {
         const hostAddress = gateway.subnets.map((subnet) => subnet.gateway).find(is)
         const own = gateways.filter(is)
@@ -94,9 +112,16 @@ export function buildUplinkRules(
     ]),
     nftChain('sk_uplink-post', [
       'type nat hook postrouting priority 99; policy accept;',
+      ...(hostAccess?.showsAddresses ? [`ip daddr ${hostAlias} accept`] : []),
       ...families.map(
         ({ ip, name }) => `oifname ${uplink} snat ${ip} to ${ip} saddr map @${name('sk_outward')}`,
       ),
+      // Many images trust their default gateway, from which Compose's containers get the host's connections.
+      ...families.flatMap(({ ip, name, is }) => {
+        const [from, to] = [gateway.subnets.map((subnet) => subnet.gateway).find(is), gateways.find(is)]
+        if (from === undefined || to === undefined) return []
+        return `${ip} saddr ${from} ${ip} daddr @${name('sk_of-compose')} snat ${ip} to ${to}`
+      }),
       // The replies must return through this network, even if the container's default route is in another one.
       ...(hostAccess === undefined
         ? []
@@ -115,6 +140,7 @@ export function buildUplinkRules(
       `iifname != ${ofContainer} drop`,
       'ct state established,related accept',
       ...families.map(({ ip, name }) => `${ip} saddr @${name('sk_leaving')} accept`),
+      `ip saddr @sk_callers ip daddr ${hostAlias} accept`,
       ...routed.map(({ destination }) => `ip saddr ${destination} accept`),
       'reject with icmpx type no-route',
     ]),

@@ -5,6 +5,7 @@ import { isSwitching } from '../../../model/networks/encryption.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
 import { isGone } from './balancing.js'
 import { buildBroadcastRules } from './broadcast.js'
+import { findHolders, withAddedAddresses } from './container-setup.js'
 import { dropForgedSource } from './firewall.js'
 import { halfClosedSeconds } from './idle-timeout.js'
 import { buildRoute, type MeshPeer } from './mesh-nodes.js'
@@ -12,6 +13,7 @@ import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { buildOverlayRules } from './overlay-rules.js'
 import { buildUplinkEntries, buildUplinkRules, needsUplink } from './overlay-uplink.js'
+import { planPeerRoutes } from './peer-routes.js'
 import { buildProxyNetworkRules } from './proxy-network.js'
 import { chooseDestination, chooseSource, hasIpv6, computeMtu, usesTunnel } from './underlay.js'
 import { overlayDevice, buildVxlanReceiverRules } from './vxlan-senders.js'
@@ -32,7 +34,10 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const subnets = network.subnets.map(({ subnet }) => subnet).filter(usable)
   const gateways = network.subnets.map(({ gateway }) => gateway).filter(usable)
   const virtualIps = [...services.values()].flatMap((service) => service.virtualIps).filter(usable)
-  const local = input.local.flatMap(({ device, mac, addresses }) =>
+  const holders = findHolders(input, input.local, input.setups ?? new Map())
+  const withAdded = { ...input, local: withAddedAddresses(network, input.local, holders) }
+  const throughPeers = planPeerRoutes(input, holders)
+  const local = withAdded.local.flatMap(({ device, mac, addresses }) =>
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
   const remote = remoteEndpoints(input)
@@ -40,15 +45,16 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const { nftables, udpDestinations } = buildOverlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
   const filters = [
-    sourceFilter,
+    buildSourceFilter(throughPeers.exemptions),
+    ...throughPeers.chains,
     invalidFilter,
     noUdpServer,
     isIpv6(input.underlay.address) && isSwitching(input.underlay.encryption) ? noRouteYet : noContainer,
     ...(isForProxies ? buildProxyNetworkRules([...input.endpoints.values()], input) : []),
-    ...(isForProxies || gateway === undefined ? [] : buildUplinkRules(input, gateway, gateways)),
+    ...(isForProxies || gateway === undefined ? [] : buildUplinkRules(withAdded, gateway, gateways)),
   ]
   const uplink =
-    gateway !== undefined && needsUplink(input) ? buildUplinkEntries(input, gateway, usable) : undefined
+    gateway !== undefined && needsUplink(input) ? buildUplinkEntries(withAdded, gateway, usable) : undefined
   const hasDefaultRoute = (family: 4 | 6) =>
     uplink?.routes.some((route) => route.destination === 'default' && route.family === family) === true
   const hasListeners = input.local.length > 1 && !isForProxies
@@ -70,6 +76,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     routes: [
       ...local.map(({ address, device }) => buildRoute(address, device)),
       ...between.routes,
+      ...throughPeers.routes,
       ...(uplink?.routes ?? []),
       // `noContainer` refuses whatever these routes get.
       ...(uplink === undefined ? [] : subnets.map((subnet) => buildRoute(subnet, gatewayDevice))),
@@ -79,7 +86,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     ],
     neighbours: [...local, ...between.neighbours, ...(uplink?.neighbours ?? [])],
     forwarding: between.forwarding,
-    rules: [],
+    rules: throughPeers.rules,
     nftables: [
       nftables,
       ...filters,
@@ -100,11 +107,13 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   }
 }
 
-const sourceFilter = nftChain('sk_filter-addresses', [
-  // Run this chain before the one from `buildBroadcastRules`, so that spoofed packets are dropped rather than broadcast.
-  'type filter hook prerouting priority -460; policy accept;',
-  `iifname != "${overlayDevice}" ${dropForgedSource}`,
-])
+const buildSourceFilter = (exemptions: readonly string[]) =>
+  nftChain('sk_filter-addresses', [
+    // Run this chain before the one from `buildBroadcastRules`, so that spoofed packets are dropped rather than broadcast.
+    'type filter hook prerouting priority -460; policy accept;',
+    ...exemptions,
+    `iifname != "${overlayDevice}" ${dropForgedSource}`,
+  ])
 
 /**
  * Drops TCP packets that conntrack finds invalid. Such a packet would reach the client untranslated, and the client

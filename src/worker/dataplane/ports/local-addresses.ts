@@ -57,7 +57,7 @@ export function isSingleIpv4(entry: string): boolean {
 }
 
 /** Matches loopback and the engines' bridges. No packet leaves the host through them, and bridges change often. */
-const innerDevice = /^(lo|docker0|br-[\da-f]{12}|(cni-)?podman\d+)$/
+const innerDevice = /^(lo|docker0|docker_gwbridge|br-[\da-f]{12}|(cni-)?podman\d+)$/
 
 /** Returns the source addresses that a container's outgoing connection can get when this host masquerades it. */
 export function listSourceAddresses(): readonly string[] {

@@ -4,6 +4,7 @@ import {
   anyPacket,
   dockerUserChain,
   inlineJumps,
+  listSources,
   parseRanges,
   withInput,
   type ListedRule,
@@ -11,7 +12,7 @@ import {
   type UserRules,
 } from './rule.js'
 
-/** Returns DOCKER-USER, and the part of FORWARD that precedes the rule with which Skep accepts its packets. */
+/** Returns DOCKER-USER, the part of FORWARD before the rule with which Skep accepts its packets, and INPUT's sources. */
 export function parseIptables(family: 'ip' | 'ip6', lines: readonly string[]): UserRules {
   const declared = new Set(lines.filter((line) => line.startsWith('-N ')).map((line) => line.slice(3)))
   const chains = groupBy(
@@ -23,9 +24,10 @@ export function parseIptables(family: 'ip' | 'ip6', lines: readonly string[]): U
     const end = texts.findIndex((text) => text.endsWith(' --comment skep -j ACCEPT'))
     return (end === -1 ? texts : texts.slice(0, end)).flatMap((text) => parseRule(text, declared) ?? [])
   }
-  return [dockerUserChain, 'FORWARD']
+  const forward = [dockerUserChain, 'FORWARD']
     .map((name) => ({ name, family, rules: inlineJumps(name, listRules) }))
     .filter(({ rules }) => rules.length > 0)
+  return [...forward, ...listSources({ name: 'INPUT', family }, 'INPUT', (name) => chains.get(name) ?? [])]
 }
 
 /** Whether Docker fills this chain. */

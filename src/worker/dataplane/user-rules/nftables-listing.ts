@@ -4,6 +4,7 @@ import {
   anyPacket,
   inlineJumps,
   isOfContainers,
+  listSources,
   parseRanges,
   withInput,
   type ListedRule,
@@ -21,12 +22,13 @@ export interface UserTable {
 export const isManagedTable = (name: string): boolean =>
   /^(skep|skep_probe|docker-bridges|netavark)$/.test(name)
 
-/** Returns the tables that have a forward chain of the user's. @param listing the output of `nft list chains`. */
-export function findForwardTables(listing: string): readonly UserTable[] {
+/** Returns the tables that have a forward or input chain of the user's. @param listing the output of `nft list chains`. */
+export function findUserTables(listing: string): readonly UserTable[] {
   return listing.split(/^table /m).flatMap((block) => {
     const [family, name = ''] = block.split(' ', 2)
     if (family !== 'ip' && family !== 'ip6' && family !== 'inet') return []
-    const isUsed = !isManagedTable(name) && listBaseChains(family, name, splitChains(block)).length > 0
+    const isUsed =
+      !isManagedTable(name) && listBaseChains(family, name, splitChains(block), 'forward|input').length > 0
     return isUsed ? { family, name } : []
   })
 }
@@ -61,11 +63,15 @@ export function parseNftTable(
     const drops = lines.some((line) => line.endsWith('; policy drop;'))
     return drops ? [...rules, { text: 'policy drop', match: anyPacket, target: 'stop' }] : rules
   }
-  return listBaseChains(family, table, chains).map((chain) => ({
+  const forward = listBaseChains(family, table, chains, 'forward').map((chain) => ({
     name: `${family} ${table} ${chain}`,
     family,
     rules: inlineJumps(chain, listRules),
   }))
+  const input = listBaseChains(family, table, chains, 'input').flatMap((chain) =>
+    listSources({ name: `${family} ${table} ${chain}`, family }, chain, (name) => chains.get(name) ?? []),
+  )
+  return [...forward, ...input]
 }
 
 /** Returns the lines of each chain. */
@@ -77,12 +83,20 @@ const splitChains = (listing: string): ReadonlyMap<string, readonly string[]> =>
     ]),
   )
 
-/** Returns the chains at the forward hook, without those that `iptables` manages. */
-const listBaseChains = (family: string, table: string, chains: ReadonlyMap<string, readonly string[]>) =>
+/** Returns the chains at some hooks, without those that `iptables` manages. */
+const listBaseChains = (
+  family: string,
+  table: string,
+  chains: ReadonlyMap<string, readonly string[]>,
+  hooks: string,
+) =>
   [...chains]
-    .filter(([, lines]) => lines.some((line) => line.startsWith('type filter hook forward ')))
+    .filter(([, lines]) => lines.some((line) => new RegExp(`^type filter hook (${hooks}) `).test(line)))
     .map(([name]) => name)
-    .filter((name) => name !== 'FORWARD' || family === 'inet' || !/^(filter|mangle|security)$/.test(table))
+    .filter(
+      (name) =>
+        !/^(FORWARD|INPUT)$/.test(name) || family === 'inet' || !/^(filter|mangle|security)$/.test(table),
+    )
 
 /** Turns `tcp dport vmap { 80 : drop, 81 : accept }` into one rule for each element. */
 function expandVerdictMap(line: string): readonly string[] {

@@ -34,6 +34,8 @@ export interface UserChain {
   readonly name: string
   readonly family: 'ip' | 'ip6' | 'inet'
   readonly rules: readonly UserRule[]
+  /** Only for a chain of the host's own ports, which has no `rules`: the private sources that it names. */
+  readonly sources?: readonly string[]
 }
 
 export type UserRules = readonly UserChain[]
@@ -126,6 +128,27 @@ export function inlineJumps(
   }
   visit(start, anyPacket)
   return rules
+}
+
+/**
+ * Reduces a chain of the host's own ports to the IPv4 sources that it names, also in the chains that it jumps to. Only
+ * private ones count, because block lists are long and change often.
+ */
+export function listSources(
+  { name, family }: Pick<UserChain, 'name' | 'family'>,
+  start: string,
+  listLines: (chain: string) => readonly string[],
+): UserRules {
+  const chains = new Set([start])
+  const sources = new Set<string>()
+  for (const chain of chains) {
+    for (const line of listLines(chain)) {
+      for (const [, target = ''] of line.matchAll(/(?:-[jg]|jump|goto) ([^\s,]+)/g)) chains.add(target)
+      const value = /(?:^| )(?:-s|ip saddr(?: !=)?) (\{[^}]*\}|\S+)/.exec(line)?.[1] ?? ''
+      for (const source of value.match(/(?<![\d.])(10|100|172|192\.168)\.[\d./]+/g) ?? []) sources.add(source)
+    }
+  }
+  return sources.size === 0 ? [] : [{ name, family, rules: [], sources: [...sources] }]
 }
 
 const intersect = (a: Match, b: Match): Match => ({

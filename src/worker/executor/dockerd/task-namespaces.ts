@@ -22,6 +22,7 @@ import {
   getMacAddress,
   isNodeLocal,
   isHostReachable,
+  meetsHostAsInCompose,
   isPublished,
   listOverlayNetworks,
 } from '../task-networks.js'
@@ -222,6 +223,7 @@ export class TaskNamespaces implements Attacher {
         mac: getMacAddress(task, attachment),
         interfaceName: getInterfaceName(task, attachment),
         isHostReachable: isHostReachable(task, attachment),
+        fromCompose: meetsHostAsInCompose(task, attachment),
       })),
       isPublished: isPublished(task),
       gateway: await abortable(signal, this.#gatewaySettings()),

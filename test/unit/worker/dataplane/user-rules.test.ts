@@ -7,7 +7,7 @@ import {
 } from '../../../../src/worker/dataplane/plan/user-rules.js'
 import { parseIptables } from '../../../../src/worker/dataplane/user-rules/iptables-listing.js'
 import {
-  findForwardTables,
+  findUserTables,
   findPortSets,
   parseNftTable,
 } from '../../../../src/worker/dataplane/user-rules/nftables-listing.js'
@@ -213,7 +213,7 @@ test('a rule for the container’s port that has no effect is named, until the u
     assert.equal(missed(...rules), undefined, rules.join('\n'))
 })
 
-test('only the user’s own forward chains are read from nftables, and only their sets of ports', () => {
+test('only the user’s own forward and input chains are read from nftables, and only their sets of ports', () => {
   const own = nftListing([
     'ip saddr @banned drop',
     'tcp dport != @web drop',
@@ -224,9 +224,9 @@ test('only the user’s own forward chains are read from nftables, and only thei
     own.replace('inet wall', 'ip docker-bridges'),
     own.replace('inet wall', 'bridge wall'),
     own.replace('inet wall', 'ip filter').replace('chain forward', 'chain FORWARD'),
-    own.replace('hook forward', 'hook input'),
+    own.replace('hook forward', 'hook output'),
   ]
-  assert.deepEqual(findForwardTables([...others, own].join('\n')), [{ family: 'inet', name: 'wall' }])
+  assert.deepEqual(findUserTables([...others, own].join('\n')), [{ family: 'inet', name: 'wall' }])
   assert.deepEqual(findPortSets(own), ['web'])
 })
 
