@@ -99,6 +99,8 @@ networks:
   outer: { ipam: { config: [{ subnet: 172.25.2.0/24, ip_range: 172.25.2.128/25 }] } }
 `,
   }),
+  // If the host's firewall sees bridged packets, Docker drops those that pass from one of its networks to another.
+  afterBoot: (lab) => lab.ok('sysctl --ignore net.bridge.bridge-nf-call-iptables=0'),
   async check(lab) {
     const inside = (command: string) => inService(lab, 'site', 'inside', command)
     assert.match(await inside('nc -w 2 172.25.2.11 80'), /172\.25\.1\.11:\d+/)
