@@ -85,7 +85,7 @@ const chosen: WrittenScene = {
     await assert.rejects(inService(lab, 'plain', 'client', askSource(gateway, 5434)), /timeout expired/)
 
     await fetchSource(lab, `${gateway}:8081`)
-    await inClient(`wget -qO- -T 5 http://${gateway}:8081/`)
+    await inClient(`timeout 5 wget -qO- http://${gateway}:8081/`)
     await assert.rejects(fetchSource(lab, `${lan}:8081`), /connect/)
   },
 }
