@@ -1,10 +1,12 @@
 import { Type, type Static } from 'typebox'
-import type {
-  DataPathDescription,
-  DataPathEndpoint,
-  DataPathNetwork,
-  DataPathNode,
-  DataPathService,
+import {
+  maxClientRoutes,
+  maxRouterClients,
+  type DataPathDescription,
+  type DataPathEndpoint,
+  type DataPathNetwork,
+  type DataPathNode,
+  type DataPathService,
 } from '../model/networks/data-path.js'
 import { encryptionPhases } from '../model/networks/encryption.js'
 import { movePhases } from '../model/networks/tunnel-port.js'
@@ -25,6 +27,21 @@ export const advertiseAddrPattern = /^[0-9a-fA-F.:[\]]{1,53}$/
 const AddressSchema = Type.Union([Type.String({ format: 'ipv4' }), Type.String({ format: 'ipv6' })])
 const PublicKeySchema = Type.Optional(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' }))
 const FlagSchema = Type.Optional(Type.Literal(true))
+const Ipv4Schema = Type.String({ format: 'ipv4' })
+const Ipv4SubnetSchema = Type.String({ pattern: '^[0-9./]{9,18}$' })
+
+const RouterClientsSchema = Type.Optional(
+  Type.Array(
+    Type.Object({
+      networkId: Id,
+      address: Ipv4Schema,
+      routes: Type.Array(Type.Object({ destination: Ipv4SubnetSchema, router: Type.Optional(Ipv4Schema) }), {
+        maxItems: maxClientRoutes,
+      }),
+    }),
+    { maxItems: maxRouterClients },
+  ),
+)
 
 export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
   Type.Object({
@@ -33,9 +50,8 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     advertiseAddr: Type.Optional(Type.String({ pattern: advertiseAddrPattern.source })),
     gateway: Type.Optional(Type.String({ format: 'ipv4' })),
     hostAddresses: Type.Optional(Type.Array(AddressSchema, { maxItems: maxHostAddresses })),
-    routedSubnets: Type.Optional(
-      Type.Array(Type.String({ pattern: '^[0-9./]{9,18}$' }), { maxItems: maxHostAddresses }),
-    ),
+    routedSubnets: Type.Optional(Type.Array(Ipv4SubnetSchema, { maxItems: maxHostAddresses })),
+    routerClients: RouterClientsSchema,
     problem: Type.Optional(Lines(maxDataPathTextLength)),
     cause: Type.Optional(Type.Enum(['not-root', 'untried'])),
     ipv6: FlagSchema,
@@ -64,6 +80,7 @@ const NodeSchema = Type.Unsafe<DataPathNode>(
     localAddr: Type.Optional(AddressSchema),
     ipv6: FlagSchema,
     publicKey: PublicKeySchema,
+    routerClients: RouterClientsSchema,
     isKeyRetired: FlagSchema,
     simulated: FlagSchema,
   }),

@@ -148,7 +148,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       await controller.listening?.(never, () => undefined)
       const addresses = await inside('ip', '-o', '-4', 'addr', 'show', 'scope', 'global')
       assert.match(addresses, /^\d+: eth0 +inet 10\.71\.0\.11\/24 .*\n$/)
-      assert.match(await inside('ip', 'route'), /^default via 10\.71\.0\.1 dev eth0/m)
+      assert.equal(/^default via (\S+) dev eth0/m.exec(await inside('ip', 'route'))?.[1], gatewayAddress())
       // The container's own `ip` shows no MTU.
       const readRoute = (address: string) =>
         run('nsenter', `--net=${dataPath.endpoints()[0]?.sandbox}`, 'ip', 'route', 'get', address)
@@ -159,6 +159,11 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       assert.match(await inside('ip', 'link', 'show', 'eth0'), /mtu 1500/)
       assert.doesNotMatch(readRoute('192.0.2.1'), /mtu/)
       for (const gateway of ['10.71.0.1', gatewayAddress()]) await inside('ping', '-c1', '-W5', gateway)
+    })
+
+    it('have their default gateway in their own subnet if they may add routes', async () => {
+      const { inside } = await start([place(71, 15)], { CapabilityAdd: ['CAP_NET_ADMIN'] })
+      assert.match(await inside('ip', 'route'), /^default via 10\.71\.0\.1 dev eth0/m)
     })
 
     const gatewayAddress = () => dataPath.gateway?.subnets[0].gateway ?? 'none'

@@ -97,6 +97,18 @@ void describe("a project's network", { skip: needs('nftables') }, () => {
     for (const address of [gateway, lan]) await expect(app, address, 7000, 'host 10.0.2.11')
   })
 
+  void test('a pg_hba.conf that admits docker_gwbridge keeps working', async (t) => {
+    const directory = '/etc/postgresql/17/main'
+    const write = (line: string) => lab.run(1, `tee ${directory}/pg_hba.conf`, line)
+    // The hosts of other tests have the same `/etc`.
+    lab.run(1, `mount --mkdir -t tmpfs tmpfs ${directory}`)
+    t.after(() => lab.run(1, `umount ${directory}`))
+    write('host all all 172.16.0.0/12 trust')
+    await expect(app, gateway, 7000, /^host 172\.18\.0\./)
+    write('host all all 10.0.2.0/24 trust')
+    await expect(app, gateway, 7000, 'host 10.0.2.11')
+  })
+
   void test('a subnet that the host uses stays its own, and the closed port is reported', async () => {
     lab.run(1, `ip route add 10.0.0.0/16 via ${internet}`)
     await dataPath().call('reconcile')
@@ -134,7 +146,13 @@ void describe("a project's network", { skip: needs('nftables') }, () => {
 
   void describe('with a container as the gateway of another', () => {
     const inRouter = (line: string) => lab.run(1, `ip netns exec c12 ${line}`)
+    /** Counts the packets that a container has got on port 9. */
+    const count = (name: string) =>
+      Number(/packets (\d+)/.exec(lab.run(1, `ip netns exec ${name} nft list table ip seen`))?.[1])
     before(() => {
+      const counter =
+        'table ip seen { chain in { type filter hook input priority 0; udp dport 9 counter; }; }'
+      for (const name of ['c11', 'c13']) lab.run(1, `ip netns exec ${name} nft -f -`, counter)
       inRouter(
         'sysctl net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0',
       )
@@ -167,11 +185,6 @@ void describe("a project's network", { skip: needs('nftables') }, () => {
     })
 
     void test('it sends from other addresses only to a container that routes them to it', async (t) => {
-      const count = (name: string) =>
-        Number(/packets (\d+)/.exec(lab.run(1, `ip netns exec ${name} nft list table ip seen`))?.[1])
-      const counter =
-        'table ip seen { chain in { type filter hook input priority 0; udp dport 9 counter; }; }'
-      for (const name of ['c11', 'c13']) lab.run(1, `ip netns exec ${name} nft -f -`, counter)
       ip(t, '-n c11 route + 0.0.0.0/1 via 10.0.2.12')
       await expect(app, '10.8.0.1', 80, 'c12 10.0.2.11')
       async function sendFrom(source: string, to: string): Promise<void> {
@@ -193,13 +206,52 @@ void describe("a project's network", { skip: needs('nftables') }, () => {
       await expect(peer, '10.0.2.2', 80, 'c11 10.8.0.1')
     })
 
-    void test('a router on another node is reported, and nothing leaves without it', async (t) => {
-      ip(t, `-n c11 route + ${internet} via 10.0.2.14`)
+    void test('a virtual IP stands for its task, and nothing leaves without a router', async (t) => {
+      await lab.setTables([endpoint(1, 11, false), endpoint(1, 12)])
+      t.after(() => lab.setTables(all))
+      ip(t, `-n c11 route + ${lan} via 10.0.2.2`)
+      ip(t, `-n c11 route + ${internet} via 10.0.2.99`)
       await dataPath().call('reconcile')
+      assert.equal(await app.call('request', lan, 7000), 'host 10.0.2.12')
       assert.equal(await app.call('request', internet, 80), 'EHOSTUNREACH')
-      const [{ text, isFault } = assert.fail()] = await dataPath().call('conditions')
-      assert.match(text, /cannot route through 10\.0\.2\.14, which is on another node/)
-      assert.ok(isFault)
+    })
+
+    void test('it may run on another node, where no other container sends in its name', async (t) => {
+      const second = lab.hosts[1] ?? assert.fail()
+      const tasks = [...all, endpoint(2, 15, false)]
+      await lab.setTables(tasks)
+      await second.call('openGateway', ipv4Gateway.settings)
+      await second.call('openNetwork', network)
+      const [router, neighbour] = [await lab.container(2, 14, {}), await lab.container(2, 15, {})]
+      await router.call('listen', 80)
+      lab.run(2, 'ip netns exec c14 sysctl net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0')
+      lab.run(2, 'ip netns exec c14 sysctl net.ipv4.conf.eth0.send_redirects=0')
+      lab.run(2, 'ip netns exec c14 iptables -t nat -A POSTROUTING -s 10.0.2.11 -j MASQUERADE')
+      for (const name of ['c14', 'c15'])
+        lab.run(
+          2,
+          `ip -n ${name} -batch -`,
+          'addr add 10.9.0.1/32 dev lo\nroute add 10.0.2.8/29 via 10.0.2.1 src 10.9.0.1\n',
+        )
+      ip(t, '-n c11 route + 0.0.0.0/1 via 10.0.2.14')
+      ip(t, `-n c11 route + ${lan} via ${gateway}`)
+      await dataPath().call('reconcile')
+      assert.equal(await app.ask(internet, 80, 'tcp', 300), undefined, 'its node knows no route yet')
+
+      await lab.shareRouters(tasks)
+      for (const call of ['request', 'requestUdp'] as const) {
+        assert.equal(await app.call(call, internet, 80), 'outside 10.201.0.2')
+        assert.equal(await router.call(call, '10.0.2.11', 80), 'c11 10.9.0.1')
+      }
+      assert.equal(await app.call('request', '10.9.0.1', 80), 'c14 10.0.2.11')
+      assert.equal(await app.call('request', lan, 7000), 'host 10.0.2.11')
+      assert.equal(await outside.call('request', lan, 8080), `c11 ${internet}`)
+      for (const one of lab.hosts) assert.deepEqual(await one.call('diff'), [])
+
+      const before = [count('c11'), count('c13')]
+      await neighbour.ask('10.0.2.11', 9, 'udp', 50)
+      await router.ask('10.0.2.13', 9, 'udp', 50)
+      assert.deepEqual([count('c11'), count('c13')], before)
     })
   })
 

@@ -37,6 +37,8 @@ export interface DataPathDescription {
   readonly hostAddresses?: readonly string[]
   /** The IPv4 subnets to which the host has a route, widest first. New networks avoid them. */
   readonly routedSubnets?: readonly string[]
+  /** The containers that route through a task on another node. That node needs their routes. */
+  readonly routerClients?: readonly RouterClient[]
   /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
   /**
@@ -55,6 +57,19 @@ export interface DataPathDescription {
   /** The parts of the node's data plane that are broken now. Absent if there are none. */
   readonly faults?: readonly DataPathFault[]
 }
+
+/** A container that uses a task of its network as a router. */
+export interface RouterClient {
+  readonly networkId: string
+  /** The container's IPv4 address. */
+  readonly address: string
+  /** Longest prefix first. `router` is a task's address. A route without one is an exception from those that follow. */
+  readonly routes: readonly { readonly destination: string; readonly router?: string }[]
+}
+
+/** Limits for `routerClients`, because the managers store them and send them to all nodes. */
+export const maxRouterClients = 64
+export const maxClientRoutes = 16
 
 /** How often a node looks for faults. It reports a fault until its next search. */
 export const faultSearchMs = 30_000
@@ -88,6 +103,7 @@ export interface DataPathNode {
   readonly localAddr?: string
   readonly ipv6?: true
   readonly publicKey?: string
+  readonly routerClients?: readonly RouterClient[]
   /** Set if the node must replace `publicKey`. */
   readonly isKeyRetired?: true
   readonly simulated?: true

@@ -48,6 +48,7 @@ import { planHost } from './plan/host.js'
 import { hasIpv6Mesh, ingressTable, planMesh, listPortsToReserve, type MeshInput } from './plan/mesh.js'
 import { describeHostAccess, describeSetups } from './plan/network-conditions.js'
 import { planOverlay } from './plan/overlay.js'
+import { listRouterClients } from './plan/routers.js'
 import { computeMtu, hasIpv6, tunnelMtu } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
@@ -179,6 +180,8 @@ export class KernelDataPath implements DataPath {
       apply: async (endpoints) => {
         const hasTables = endpoints.every(({ networkId }) => this.#tables?.networks.has(networkId))
         await this.#apply(endpoints.flatMap((endpoint) => this.#partsWith(endpoint)))
+        // The description names the containers that have a router on another node.
+        this.#onHostRead()
         return hasTables
       },
     })
@@ -195,6 +198,7 @@ export class KernelDataPath implements DataPath {
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
     this.#inherited = endpoints
     await this.#readHost()
+    if (endpoints.some(admitsHost)) await this.#host.readServerSources()
     this.#watch.start()
     this.#firstReading = this.#containers.refreshAll()
     void this.#updateDns()
@@ -204,6 +208,7 @@ export class KernelDataPath implements DataPath {
     const { publicKey } = this.#tunnel
     const warnings = this.conditions.map(({ text }) => text)
     const routedSubnets = listRoutedSubnets(withoutAccessRoutes(this.#host.reading.routes, this.gateway))
+    const { reported } = listRouterClients(this.endpoints(), this.#tables, this.#containers.setups)
     return {
       addr: this.#addr,
       ...(this.#isBehindNat && { localAddr: this.#host.reading.underlay.address }),
@@ -214,6 +219,7 @@ export class KernelDataPath implements DataPath {
         ],
       }),
       ...(routedSubnets.length > 0 && { routedSubnets }),
+      ...(reported.length > 0 && { routerClients: reported }),
       ...(this.#hasIpv6Mesh && { ipv6: true }),
       ...(publicKey !== undefined && { publicKey }),
       ...(warnings.length > 0 && { warnings }),
@@ -473,6 +479,7 @@ export class KernelDataPath implements DataPath {
       throw wrongState(`network ${networkId} is not open on this node`)
     }
     if (!this.#endpoints.has(id)) await this.#vacate(given)
+    if (admitsHost(given)) await this.#followServers()
     const { gateway } = this
     const isRouted = wantsDefaultRoute && gateway !== undefined && this.#canRoute(networkId, gateway)
     if (gateway !== undefined && (isRouted || admitsHost(given)))
@@ -767,6 +774,10 @@ export class KernelDataPath implements DataPath {
     await this.#apply(this.endpoints().some(admitsHost) ? this.#partsWithHost() : [hostPart])
   }
 
+  async #followServers(): Promise<void> {
+    if (await this.#host.readServerSources()) await this.#apply(this.#partsWithHost())
+  }
+
   /** Periodically checks the state that kernel notifications do not cover. */
   async #maintain(): Promise<void> {
     for (const [id, { untilMs }] of this.#failedOpens)
@@ -783,6 +794,7 @@ export class KernelDataPath implements DataPath {
     if (isDue || lacksUplink) await this.#apply(sharedParts)
     else if (this.#tunnel.isNeeded) await this.#apply([hostPart])
     await this.#containers.maintain()
+    if (this.endpoints().some(admitsHost)) await this.#followServers()
   }
 
   #partIds(): readonly string[] {
@@ -815,6 +827,7 @@ export class KernelDataPath implements DataPath {
       this.#silent,
       this.#host.reading,
       this.#host.userRules,
+      this.#host.serverSources,
       this.#containers.setups,
       ...local,
     )
@@ -827,6 +840,7 @@ export class KernelDataPath implements DataPath {
       silent: ReadonlySet<string>,
       { underlay, routes, addresses: hostAddresses }: HostReading,
       userRules: UserRules,
+      serverSources: readonly string[],
       setups: ContainerSetups,
       ...local: readonly (DataPathNetwork | LocalEndpoint)[]
     ): MeshInput => {
@@ -838,7 +852,7 @@ export class KernelDataPath implements DataPath {
         hostRoutes: routes,
         nodeAddresses: [...(tables?.nodes.values() ?? [])].map(({ addr }) => addr),
         gateway,
-        namedSources: userRules.flatMap(({ sources = [] }) => sources),
+        namedSources: [...userRules.flatMap(({ sources = [] }) => sources), ...serverSources],
       })
       return {
         gateway,

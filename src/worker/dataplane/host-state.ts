@@ -6,6 +6,7 @@ import type { Kernel } from './apply/kernel.js'
 import type { HostFacts } from './apply/probe.js'
 import { readNftablesRules } from './apply/user-nftables.js'
 import { buildHostQuery, readHost, type HostQuery, type HostReading } from './host-reading.js'
+import { readPostgresSources } from './user-rules/postgres-access.js'
 import { unreadableChain, type UserRules } from './user-rules/rule.js'
 
 /** Keeps what skepd has last read of the host: its addresses, its routes and the user's firewall rules. */
@@ -19,6 +20,7 @@ export class HostState {
   #lastQuery: HostQuery | undefined
   /** With `unreadableChain`, they must be read again for the host's next plan. */
   #userRules: UserRules = [unreadableChain]
+  #serverSources: readonly string[] = []
 
   /** @param addr this node's address, until the managers have sent one. */
   constructor(kernel: Kernel, facts: HostFacts, addr: string) {
@@ -40,6 +42,19 @@ export class HostState {
 
   get userRules(): UserRules {
     return this.#userRules
+  }
+
+  /** The sources that the host's own servers admit, as far as skepd can tell. */
+  get serverSources(): readonly string[] {
+    return this.#serverSources
+  }
+
+  /** @returns whether they have changed. */
+  async readServerSources(): Promise<boolean> {
+    const sources = await readPostgresSources()
+    if (isDeepStrictEqual(sources, this.#serverSources)) return false
+    this.#serverSources = sources
+    return true
   }
 
   /**

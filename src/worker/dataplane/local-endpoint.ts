@@ -29,6 +29,8 @@ export interface LocalEndpoint {
   readonly isHostReachable?: true
   /** Set if the container and its host see each other at their addresses in this network, as under Compose. */
   readonly fromCompose?: true
+  /** Set if a default route here is to name the host's address in `docker_gwbridge`, as in Docker's swarm. */
+  readonly routesViaHost?: true
   /** Host ports that are published only for this container (mode `host`). Only an endpoint that `leadsToHost` has them. */
   readonly hostPorts?: readonly PortMapping[]
   /** Upstream DNS servers that the user configured for this container. If absent, the host's servers are used. */

@@ -3,6 +3,7 @@
 import {
   addressOption,
   composeOption,
+  viaHostOption,
   dnsServersOption,
   driverName,
   driverOptions,
@@ -25,6 +26,7 @@ import {
   isEnclosedSite,
   isHostReachable,
   meetsHostAsInCompose,
+  routesViaHost,
   isPublished,
   listOverlayNetworks,
   unlistedNetwork,
@@ -59,6 +61,7 @@ export const dataPathDriver: OverlayDriver = {
         ...(needsNoGateway && { [routedOption]: 'true' }),
         ...(attachment && isHostReachable(task, attachment) && { [hostReachableOption]: 'true' }),
         ...(attachment && meetsHostAsInCompose(task, attachment) && { [composeOption]: 'true' }),
+        ...(hasOverlayRoute(task) && routesViaHost(task) && { [viaHostOption]: 'true' }),
         ...(mac !== undefined && { [macOption]: mac }),
         ...(servers.length > 0 && { [dnsServersOption]: servers.join(',') }),
       },

@@ -1,4 +1,5 @@
 // Translates a task's swarm networks into the engine's network and endpoint settings. This file does no I/O.
+import { readLabel } from '../../model/labels/index.js'
 import { findMacAddress } from '../../model/networks/fixed-addresses.js'
 import { interfaceNameOption, isInterfaceName } from '../../model/networks/interface-names.js'
 import { parseIpSubnet, withoutPrefix } from '../../model/networks/ip.js'
@@ -119,6 +120,18 @@ export function meetsHostAsInCompose(
   { network }: AssignedNetwork,
 ): boolean {
   return task.origin?.fromCompose === true && mayHaveDefaultRoute(dataPathNetwork(network))
+}
+
+/**
+ * True if the task's default gateway is the host's address in `docker_gwbridge`, as in Docker's swarm. The node then
+ * answers all its ARP requests, so the first packets of a task that may add routes could pass their router by.
+ */
+export function routesViaHost(task: Pick<AssignedTask, 'origin' | 'spec' | 'serviceAnnotations'>): boolean {
+  const { labels } = task.serviceAnnotations
+  const mayAddRoutes =
+    task.spec.ContainerSpec?.CapabilityAdd?.some((name) => /^(ALL|(CAP_)?NET_ADMIN)$/i.test(name)) === true ||
+    readLabel(labels, 'skep.privileged') === 'true'
+  return task.origin?.fromCompose !== true && !mayAddRoutes
 }
 
 /**

@@ -128,6 +128,34 @@ suite(
       }
     })
 
+    test('the host arrives from a task’s default gateway, as in Docker’s swarm', async () => {
+      for (const host of bed.hosts.all) {
+        const routes = await bed.at(host).ok(`exec ${await bed.taskOf('web', host)} ip route`)
+        assert.equal(
+          /^default via (\S+)/m.exec(routes)?.[1],
+          sourceOf({ name: '', ask: host, host }, host, '127.0.0.1'),
+        )
+      }
+    })
+
+    test('a task is the gateway of a task on another node', async (t) => {
+      await create(
+        '--name vpn --mode global --network app --cap-add NET_ADMIN --hostname vpn-{{.Node.Hostname}}',
+      )
+      t.after(() => bed.manager.ok('service rm vpn'))
+      const [near, far] = [bed.hosts.host(1), bed.hosts.host(2)]
+      const [client, router] = [await bed.taskOf('vpn', near), await bed.taskOf('vpn', far)]
+      const findAddress = async (host: Host, task: string) =>
+        /inet ([\d.]+)/.exec(await bed.at(host).ok(`exec ${task} ip -4 address show eth0`))?.[1]
+      await bed.at(far).ok(`exec ${router} ip address add 10.8.0.1/32 dev lo`)
+      await bed.at(near).ok(`exec ${client} ip route add 10.8.0.0/24 via ${await findAddress(far, router)}`)
+      const [inClient, own] = [await bed.clientIn(client, near), await findAddress(near, client)]
+      await eventually(
+        'the router to answer',
+        async () => (await inClient.ask('10.8.0.1', 80, 'tcp', 1000)) === `vpn-node-2 ${own}`,
+      )
+    })
+
     test('services and containers have all their names on every node', async () => {
       await create(
         '--name pool --mode global --network app --endpoint-mode dnsrr --hostname pool-{{.Node.Hostname}}',

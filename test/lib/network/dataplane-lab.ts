@@ -112,6 +112,22 @@ export class DataPathLab {
     )
   }
 
+  /** Like `setTables`, but also passes on which routers each host's containers use, as the managers do. */
+  async shareRouters(endpoints: readonly DataPathEndpoint[]): Promise<void> {
+    const reports = await Promise.all(this.hosts.map((host) => host.call('description')))
+    const nodes = new Map(
+      [...this.nodes].map(([id, node], at) => [
+        id,
+        { ...node, routerClients: reports[at]?.routerClients ?? [] },
+      ]),
+    )
+    await Promise.all(
+      this.hosts.map((host, at) =>
+        host.call('setTables', { ...this.tables(at + 1, endpoints, service), nodes }),
+      ),
+    )
+  }
+
   /**
    * Creates a container with the addresses 10.0.2.`last` and fd00:2::`last`, which runs `traffic-process`.
    * @param task gives it the interface and the routes of a task, with these settings. That needs a gateway network.

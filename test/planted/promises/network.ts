@@ -33,6 +33,20 @@ export const networkPromises: readonly ProductPromise[] = [
           name: 'an allocated subnet opens no port, and the host gets none where LANs are common',
         },
       },
+      {
+        name: 'a container gets the address of another task by adding it',
+        edits: [
+          {
+            file: 'src/worker/dataplane/plan/container-setup.ts',
+            text: 'claims.filter(({ address }) => !taken.has(address))',
+            replacement: 'claims.filter(({ address }) => !taken.has(address) || taken.size > 0)',
+          },
+        ],
+        noticedBy: {
+          file: 'unit/worker/dataplane/routers.test.ts',
+          name: 'a container gets only a free address by adding it',
+        },
+      },
     ],
   },
   {

@@ -83,9 +83,14 @@ export function buildNodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  const { localAddr, ipv6, publicKey, simulated } = dataPath
+  const { localAddr, ipv6, publicKey, routerClients, simulated } = dataPath
   const isKeyRetired = hasRetiredKey(node) ? (true as const) : undefined
-  return { id, index, addr, ...fieldGroup({ localAddr, ipv6, publicKey, isKeyRetired, simulated }) }
+  return {
+    id,
+    index,
+    addr,
+    ...fieldGroup({ localAddr, ipv6, publicKey, routerClients, isKeyRetired, simulated }),
+  }
 }
 
 export const getTunnelSettings = (cluster: Cluster | undefined): TunnelSettings =>

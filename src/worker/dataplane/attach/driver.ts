@@ -32,8 +32,8 @@ import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { parsePurpose, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import {
   computeWideMtu,
+  defaultRoutes,
   gatewayRoutes,
-  listNextHops,
   mayHaveDefaultRoute,
   overlayRoutes,
   type ContainerRoute,
@@ -52,6 +52,8 @@ export const routedOption = 'skep.routed'
 export const hostReachableOption = 'skep.host-reachable'
 /** Endpoint option that is set if the container and its host see each other as under Compose. */
 export const composeOption = 'skep.compose'
+/** Endpoint option that is set if the container's default route is to name the host's address in `docker_gwbridge`. */
+export const viaHostOption = 'skep.via-host'
 /** Endpoint option that sets the IP addresses if the engine assigns none. Comma-separated CIDRs, IPv4 first. */
 export const addressOption = 'skep.address'
 /**
@@ -83,6 +85,7 @@ interface PlannedEndpoint extends Pick<
   | 'isRouted'
   | 'isHostReachable'
   | 'fromCompose'
+  | 'routesViaHost'
 > {}
 
 export interface DriverOptions {
@@ -200,6 +203,7 @@ export class NetworkDriver {
       ...(textOption(Options, routedOption) !== undefined && { isRouted: true }),
       ...(textOption(Options, hostReachableOption) !== undefined && { isHostReachable: true }),
       ...(textOption(Options, composeOption) !== undefined && { fromCompose: true }),
+      ...(textOption(Options, viaHostOption) !== undefined && { routesViaHost: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
     // Return only the values that we chose. The engine rejects a response that echoes an address from its request.
@@ -243,7 +247,8 @@ export class NetworkDriver {
         networkId: purpose.kind === 'gateway' ? gatewayNetworkId : purpose.network.id,
       })
     }
-    const { isSecondary, isPublished, isRouted, gatewayAddresses = [] } = this.#endpoint(EndpointID) ?? {}
+    const joined = this.#endpoint(EndpointID)
+    const { isSecondary, isPublished, isRouted } = joined ?? {}
     // The engine numbers interfaces as it joins them, in random order. `eth0` must be one of the user's networks.
     const isOfProxies =
       isRouted === true && purpose.kind === 'overlay' && purpose.network.id === proxyNetwork.id
@@ -262,7 +267,8 @@ export class NetworkDriver {
         ...(GatewayIPv6 !== undefined && { GatewayIPv6, StaticRoutes: routes.map(staticRoute) }),
       }
     }
-    const StaticRoutes = overlayRoutes(purpose.network).map(staticRoute)
+    const { nextHops, routes } = defaultRoutes(purpose.network, joined ?? {}, this.#dataPath.gateway)
+    const StaticRoutes = [...overlayRoutes(purpose.network), ...routes].map(staticRoute)
     // An internal network does not give its containers an interface to the host, unless they publish ports through the
     // routing mesh. That keeps them isolated even if the host's firewall rules are flushed.
     const isEnclosed = purpose.network.internal && isPublished !== true
@@ -270,7 +276,7 @@ export class NetworkDriver {
     // gateway endpoint beside the one that the executor has requested, and fail to start the container.
     const isRoutedElsewhere =
       isSecondary === true || (isRouted === true && !mayHaveDefaultRoute(purpose.network))
-    const [Gateway, GatewayIPv6] = listNextHops(purpose.network, gatewayAddresses)
+    const [Gateway, GatewayIPv6] = nextHops
     return {
       InterfaceName,
       StaticRoutes,

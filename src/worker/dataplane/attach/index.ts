@@ -6,6 +6,7 @@
 export {
   addressOption,
   composeOption,
+  viaHostOption,
   dnsServersOption,
   linksOption,
   macOption,

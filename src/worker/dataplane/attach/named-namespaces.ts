@@ -15,7 +15,7 @@ import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import {
   gatewayRoutes,
-  listNextHops,
+  defaultRoutes,
   mayHaveDefaultRoute,
   overlayRoutes,
   type ContainerRoute,
@@ -34,6 +34,8 @@ export interface NamespaceSpec {
     readonly isHostReachable?: boolean
     readonly fromCompose?: boolean
   }[]
+  /** See `LocalEndpoint`. */
+  readonly routesViaHost?: boolean
   /** True if the routing mesh sends traffic to the task. */
   readonly isPublished: boolean
   readonly gateway: GatewaySettings
@@ -130,6 +132,7 @@ export class NamedNamespaces {
         ...(mac !== undefined && { mac }),
         ...(isHostReachable === true && { isHostReachable }),
         ...(fromCompose === true && { fromCompose }),
+        ...(spec.routesViaHost === true && { routesViaHost: spec.routesViaHost }),
       }
       const added = {
         name,
@@ -138,12 +141,12 @@ export class NamedNamespaces {
         routes: overlayRoutes(network),
         mtu: this.#dataPath.mtu(network),
       }
-      const { gatewayAddresses = [] } = await this.#addInterface(spec, added, member === routed)
-      const routes = listNextHops(network, gatewayAddresses).map(defaultRoute)
+      const attached = await this.#addInterface(spec, added, member === routed)
+      const { nextHops, routes } = defaultRoutes(network, attached, this.#dataPath.gateway)
       await changeAll(
         this.#kernel,
         namespace,
-        routes.map((route) => setRoute(name, route)),
+        [...routes, ...nextHops.map(defaultRoute)].map((route) => setRoute(name, route)),
       )
     }
     if (hasGateway(spec) && !this.#listEndpoints(taskId).some(leadsToHost))

@@ -2,6 +2,7 @@ import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
 import { isIpv6, splitSubnet } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
+import type { LocalEndpoint } from '../local-endpoint.js'
 
 /** A route inside a container. Without `via` the destination is reached directly. */
 export interface ContainerRoute {
@@ -24,14 +25,21 @@ export function overlayRoutes({ subnets }: Pick<DataPathNetwork, 'subnets'>): re
 export const mayHaveDefaultRoute = ({ id, internal }: Pick<DataPathNetwork, 'id' | 'internal'>): boolean =>
   !internal && id !== proxyNetwork.id
 
-/** Returns the next hops of a container's default routes in an overlay network, IPv4 first. */
-export function listNextHops(
+/**
+ * Returns the next hops of a container's default routes in an overlay network, IPv4 first, and the routes that lead to
+ * those outside the network.
+ */
+export function defaultRoutes(
   { subnets }: Pick<DataPathNetwork, 'subnets'>,
-  gatewayAddresses: readonly string[],
-): readonly string[] {
-  return gatewayAddresses.flatMap(
-    (address) => subnets.find(({ gateway }) => isIpv6(gateway) === isIpv6(address))?.gateway ?? [],
+  { gatewayAddresses = [], routesViaHost }: Pick<LocalEndpoint, 'gatewayAddresses' | 'routesViaHost'>,
+  gateway: Gateway | undefined,
+): { readonly nextHops: readonly string[]; readonly routes: readonly ContainerRoute[] } {
+  const nextHops = gatewayAddresses.flatMap(
+    (address) => subnets.find((subnet) => isIpv6(subnet.gateway) === isIpv6(address))?.gateway ?? [],
   )
+  const host = gateway?.subnets[0].gateway
+  if (routesViaHost !== true || host === undefined || nextHops.length === 0) return { nextHops, routes: [] }
+  return { nextHops: [host, ...nextHops.slice(1)], routes: [{ destination: `${host}/32` }] }
 }
 
 /**

@@ -33,7 +33,7 @@ export interface HostAccess {
    * copy, because a routed packet does not carry its next hop.
    */
   readonly routes: readonly { readonly destination: string; readonly via: string }[]
-  /** False if the host keeps seeing the containers in `docker_gwbridge`, because its firewall expects them there. */
+  /** False if the host keeps seeing the containers in `docker_gwbridge`, because its rules expect them there. */
   readonly showsAddresses: boolean
   /** The project's local containers that may call the host. */
   readonly members: readonly HostMember[]
@@ -52,7 +52,7 @@ export interface HostAccessInput {
   /** The addresses of the swarm's nodes. */
   readonly nodeAddresses: readonly string[]
   readonly gateway: Gateway
-  /** The sources that the user's rules for the host's own ports name. */
+  /** The sources that the user's rules for the host's own ports name, in the firewall or in `pg_hba.conf`. */
   readonly namedSources: readonly string[]
 }
 

@@ -1,4 +1,5 @@
 // Reports what works under Compose, but cannot on this node.
+import { maxClientRoutes, maxRouterClients } from '../../../model/networks/data-path.js'
 import type { NodeCondition } from '../../../model/nodes/node-condition.js'
 import { formatPort } from '../../../model/networks/host-ports.js'
 import { isIpv6 } from '../addresses.js'
@@ -6,6 +7,7 @@ import type { LocalEndpoint } from '../local-endpoint.js'
 import { maxOwnEntries, type ContainerSetups } from './container-setup.js'
 import { findCollision, type HostRoute } from './host-access.js'
 import { listPortsToReserve, type MeshInput } from './mesh.js'
+import { listRouterClients } from './routers.js'
 
 /** Describes the networks and the published ports that lack the host's address in their subnet. */
 export function describeHostAccess(
@@ -45,6 +47,7 @@ export function describeSetups(
   endpoints: readonly LocalEndpoint[],
   setups: ContainerSetups,
 ): readonly NodeCondition[] {
+  const { leftOut } = listRouterClients(endpoints, tables, setups)
   const conditions: NodeCondition[] = []
   for (const { id, networkId, addresses } of endpoints) {
     const setup = setups.get(id)
@@ -55,13 +58,10 @@ export function describeSetups(
       const text = `${container} has more than ${maxOwnEntries} addresses and routes, so its peers know none of them. Give it fewer.`
       conditions.push({ network, text, isFault: false })
     }
-    const remote = [...(tables?.networks.get(networkId)?.endpoints.values() ?? [])].find(
-      (other) =>
-        other.nodeId !== tables?.nodeId && setup.routes.some(({ peer }) => peer === other.addresses[0]),
-    )
-    if (remote === undefined) continue
-    const text = `${container} cannot route through ${remote.addresses[0]}, which is on another node. Give both services a constraint for the same node.`
-    conditions.push({ network, text, isFault: true })
+    if (leftOut.some((client) => client.networkId === networkId && client.address === addresses[0])) {
+      const text = `${container} cannot use its router on another node. That works for ${maxRouterClients} containers of a node, with ${maxClientRoutes} routes each. Give both services a constraint for the same node.`
+      conditions.push({ network, text, isFault: true })
+    }
   }
   return conditions
 }

@@ -20,18 +20,26 @@ const uplink = `"${uplinkDevice}"`
 export const needsUplink = ({ local, hostAccess }: Pick<OverlayInput, 'local' | 'hostAccess'>): boolean =>
   hostAccess !== undefined || local.some(({ gatewayAddresses }) => gatewayAddresses !== undefined)
 
+/** Returns the sysctls with which a namespace answers a container's ARP requests for other hosts, and at once. */
+export const listProxyArpSettings = (device: string): readonly (readonly [key: string, value: string])[] => [
+  [`net.ipv4.neigh.${device}.proxy_delay`, '0'],
+  [`net.ipv4.conf.${device}.proxy_arp`, '1'],
+]
+
 /** Returns the default routes through the uplink, and the routes that the host leads through containers. */
 export function buildUplinkEntries(
   { local, hostAccess }: OverlayInput,
   { subnets }: Gateway,
   usable: (address: string) => boolean,
-): Pick<DesiredEntries, 'routes' | 'neighbours'> {
+): Pick<DesiredEntries, 'sysctls' | 'routes' | 'neighbours'> {
   const routers = subnets.map(({ router }) => router).filter(usable)
   const throughContainers = (hostAccess?.routes ?? []).flatMap(({ destination, via }) => {
     const container = local.find(({ addresses }) => addresses.includes(via))
     return container === undefined ? [] : buildRoute(destination, container.device, via)
   })
+  const askingForHost = local.filter((one) => one.routesViaHost && one.gatewayAddresses !== undefined)
   return {
+    sysctls: Object.fromEntries(askingForHost.flatMap(({ device }) => listProxyArpSettings(device))),
     routes: [
       ...routers.map((router) => ({ ...buildRoute(router, uplinkDevice, router), destination: 'default' })),
       ...throughContainers,

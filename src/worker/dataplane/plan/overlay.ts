@@ -1,6 +1,5 @@
 import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import { getNamespaceName } from '../interface.js'
-import type { DataPathEndpoint, DataPathNode } from '../../../model/networks/data-path.js'
 import { isSwitching } from '../../../model/networks/encryption.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
 import { isGone } from './balancing.js'
@@ -13,7 +12,7 @@ import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { buildOverlayRules } from './overlay-rules.js'
 import { buildUplinkEntries, buildUplinkRules, needsUplink } from './overlay-uplink.js'
-import { planPeerRoutes } from './peer-routes.js'
+import { planPeerRoutes, type RemoteEndpoint } from './peer-routes.js'
 import { buildProxyNetworkRules } from './proxy-network.js'
 import { chooseDestination, chooseSource, hasIpv6, computeMtu, usesTunnel } from './underlay.js'
 import { overlayDevice, buildVxlanReceiverRules } from './vxlan-senders.js'
@@ -36,11 +35,11 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const virtualIps = [...services.values()].flatMap((service) => service.virtualIps).filter(usable)
   const holders = findHolders(input, input.local, input.setups ?? new Map())
   const withAdded = { ...input, local: withAddedAddresses(network, input.local, holders) }
-  const throughPeers = planPeerRoutes(input, holders)
   const local = withAdded.local.flatMap(({ device, mac, addresses }) =>
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
   const remote = remoteEndpoints(input)
+  const throughPeers = planPeerRoutes(input, holders, remote)
   const between = planVxlan(input, remote, usable)
   const { nftables, udpDestinations } = buildOverlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
@@ -61,7 +60,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   return {
     name: getNamespaceName(network.id),
     links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
-    sysctls: { ...routing4, ...(ipv6 && routing6) },
+    sysctls: { ...routing4, ...(ipv6 && routing6), ...uplink?.sysctls },
     addresses: [
       ...[...gateways, ...virtualIps].map((address) => ({
         device: gatewayDevice,
@@ -223,11 +222,6 @@ function planVxlan(
       destination,
     })),
   }
-}
-
-interface RemoteEndpoint {
-  readonly endpoint: DataPathEndpoint
-  readonly node: DataPathNode
 }
 
 /**

@@ -1,16 +1,19 @@
-// Lets a container route through a peer on the same node, such as a VPN.
+// Lets a container route through a peer, such as a VPN.
 //
 // A routed packet does not carry its next hop. So the network's namespace repeats the container's choice, and marks the
 // packet for a routing table that leads to the peer. In return, that peer may send it packets from the addresses that it
 // routes there. No other container gets those, and no source may be an address of the network.
+//
+// If the peer is on another node, the table leads to that node, which repeats the choice again.
+import type { DataPathEndpoint, DataPathNode } from '../../../model/networks/data-path.js'
 import { parseIp } from '../../../model/networks/ip.js'
-import { hostPrefix, isIpv6 } from '../addresses.js'
+import { nodeAddress } from '../addresses.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
-import { isInside, prefixLength, type OwnRoute } from './container-setup.js'
-import type { DesiredEntries } from './desired.js'
+import type { DesiredEntries, DesiredRoute } from './desired.js'
 import { buildRoute } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
+import { cleanRoutes, findRouter, resolveRoutes, type ResolvedRoute } from './routers.js'
 import { uplinkDevice } from './uplink.js'
 import { overlayDevice } from './vxlan-senders.js'
 
@@ -20,50 +23,67 @@ export interface PeerRouting extends Pick<DesiredEntries, 'routes' | 'rules'> {
   readonly exemptions: readonly string[]
 }
 
-interface ResolvedRoute {
-  readonly destination: string
-  /** `absent` if no local container has the next hop. Undefined if the route leads to no peer. */
-  readonly router?: LocalEndpoint | 'absent'
+export interface RemoteEndpoint {
+  readonly endpoint: DataPathEndpoint
+  readonly node: DataPathNode
 }
 
-/** The mark of packets whose router is absent. No table has this number. */
-const noTable = 1
+interface Client {
+  /** Names its chains. */
+  readonly name: string
+  /** Match the packets that it sends and gets. */
+  readonly from: string
+  readonly to: string
+  readonly routes: readonly ResolvedRoute[]
+}
+
 const rulePriority = 500
 
-/** A router's IPv4 address is also its mark and the number of its table, so neither changes with its peers. */
-const getTable = ({ addresses: [address = ''] }: LocalEndpoint) => Number(parseIp(address)?.value ?? noTable)
+/**
+ * A router's IPv4 address is also its mark and the number of its table, so neither changes with its peers. No table has
+ * the number 1, which `noRouter` gets.
+ */
+const getTable = (address: string) => Number(parseIp(address)?.value ?? 0) || 1
 
 /** @param holders the owners of the addresses that containers have added. */
 export function planPeerRoutes(
   input: OverlayInput,
   holders: ReadonlyMap<string, LocalEndpoint>,
+  remote: readonly RemoteEndpoint[],
 ): PeerRouting {
   const { network, local, setups, hostAccess } = input
-  const clients = local.flatMap((endpoint) => {
-    const own = setups?.get(endpoint.id)?.routes ?? []
-    return own.length === 0 ? [] : { device: endpoint.device, routes: resolve(endpoint, own, local, holders) }
+  const known = { ...input, holders }
+  const ownClients = local.flatMap((endpoint): Client | [] => {
+    const { id, device } = endpoint
+    const own = setups?.get(id)?.routes ?? []
+    if (own.length === 0) return []
+    const routes = resolveRoutes(endpoint, own, known)
+    return { name: device, from: `iifname "${device}"`, to: `oifname "${device}"`, routes }
   })
+  const clients = [...ownClients, ...listRemoteClients(input, remote)]
   if (clients.length === 0) return { routes: [], rules: [], chains: [], exemptions: [] }
 
   const subnet = network.subnets[0]?.subnet
-  const all = clients.flatMap(({ routes }) => routes)
-  const routers = [...new Set(all.flatMap(({ router }) => (typeof router === 'object' ? router : [])))]
-  const forwarded = routers.map(({ device }) => `iifname "${device}" ip saddr != ${subnet}`)
+  const used = new Set(clients.flatMap(({ routes }) => routes.flatMap(({ router }) => router ?? [])))
+  const devices = new Map(
+    local.flatMap(({ device, addresses: [address = ''] }) => (used.has(address) ? [[address, device]] : [])),
+  )
+  const ways = new Map<string, DesiredRoute>()
+  for (const { endpoint, node } of remote) {
+    const [address = ''] = endpoint.addresses
+    if (used.has(address)) ways.set(address, buildRoute(address, overlayDevice, nodeAddress(node.index)))
+  }
+  for (const [address, device] of devices) ways.set(address, buildRoute(address, device, address))
+
+  const forwarded = [...devices.values()].map((device) => `iifname "${device}" ip saddr != ${subnet}`)
   const checks = forwarded.map((match) => `${match} goto sk_forwarded`)
   const ofHost = (hostAccess?.routes ?? []).flatMap(({ destination, via }) => {
-    const router = findRouter(via, local, holders)
-    return router === undefined ? [] : `iifname "${router.device}" ip saddr ${destination} accept`
+    const device = devices.get(findRouter(via, known))
+    return device === undefined ? [] : `iifname "${device}" ip saddr ${destination} accept`
   })
   return {
-    routes: routers.map((router) => {
-      const [address = ''] = router.addresses
-      return {
-        ...buildRoute(address, router.device, address),
-        destination: 'default',
-        table: getTable(router),
-      }
-    }),
-    rules: routers.map(getTable).map((table) => ({
+    routes: [...ways].map(([router, way]) => ({ ...way, destination: 'default', table: getTable(router) })),
+    rules: [...ways.keys()].map(getTable).map((table) => ({
       family: 4,
       priority: rulePriority,
       mark: table,
@@ -72,19 +92,19 @@ export function planPeerRoutes(
     })),
     exemptions: forwarded.map((match) => `${match} meta pkttype host accept`),
     chains: [
-      ...clients.flatMap(({ device, routes }) => [
-        nftChain(`sk_from-${device}`, routes.map(markPacket)),
-        nftChain(`sk_to-${device}`, [...routes.flatMap(checkSource), 'drop']),
+      ...clients.flatMap(({ name, routes }) => [
+        nftChain(`sk_from-${name}`, routes.map(markPacket)),
+        nftChain(`sk_to-${name}`, [...routes.flatMap((route) => checkSource(route, devices)), 'drop']),
       ]),
       nftChain('sk_peer-routes', [
         'type filter hook prerouting priority -150; policy accept;',
         // The replies of a published port return the way that its client has come.
         `ct status dnat ct original ip daddr != ${subnet} accept`,
-        ...clients.map(({ device }) => `iifname "${device}" ip daddr != ${subnet} goto sk_from-${device}`),
+        ...clients.map(({ name, from }) => `${from} ip daddr != ${subnet} goto sk_from-${name}`),
       ]),
       nftChain('sk_forwarded', [
         ...ofHost,
-        ...clients.map(({ device }) => `oifname "${device}" goto sk_to-${device}`),
+        ...clients.map(({ name, to }) => `${to} goto sk_to-${name}`),
         'drop',
       ]),
       nftChain('sk_filter-routers-in', ['type filter hook input priority -3; policy accept;', ...checks]),
@@ -92,49 +112,52 @@ export function planPeerRoutes(
       nftChain('sk_filter-no-router', [
         'type filter hook forward priority -3; policy accept;',
         // The table is empty as soon as the router's interface is gone. What was meant for a VPN must not leave then.
-        `meta mark != 0 oifname { "${uplinkDevice}", "${overlayDevice}" } reject with icmpx type host-unreachable`,
+        `meta mark != 0 oifname "${uplinkDevice}" reject with icmpx type host-unreachable`,
+      ]),
+      nftChain('sk_remote-routers', [
+        'type filter hook postrouting priority 110; policy accept;',
+        // Only a container's routes within the network have the tunnel's MTU.
+        `oifname "${overlayDevice}" tcp flags syn / syn,rst tcp option maxseg size set rt mtu`,
+        // The host would route the outer VXLAN packet by the mark.
+        `oifname "${overlayDevice}" meta mark set 0`,
       ]),
     ],
   }
 }
 
-const findRouter = (
-  address: string,
-  local: readonly LocalEndpoint[],
-  holders: ReadonlyMap<string, LocalEndpoint>,
-) => local.find(({ addresses }) => addresses.includes(address)) ?? holders.get(address)
-
-/** Finds the container behind each route. An on-link route leads to each peer that has added an address in it. */
-function resolve(
-  client: LocalEndpoint,
-  routes: readonly OwnRoute[],
-  local: readonly LocalEndpoint[],
-  holders: ReadonlyMap<string, LocalEndpoint>,
-): readonly ResolvedRoute[] {
-  const unclaimed = new Map([...holders].filter(([address, one]) => one !== client && !isIpv6(address)))
-  const resolved: ResolvedRoute[] = []
-  for (const { destination, peer } of routes) {
-    // A route with a longer prefix comes first, and keeps its addresses.
-    for (const [address, router] of unclaimed) {
-      if (!isInside(destination, address)) continue
-      unclaimed.delete(address)
-      if (peer === 'on-link') resolved.push({ destination: hostPrefix(address), router })
+/** Returns the containers of other nodes that use a local router. A node speaks only for its own containers. */
+function listRemoteClients(
+  { network, local }: OverlayInput,
+  remote: readonly RemoteEndpoint[],
+): readonly Client[] {
+  const isLocal = (router = '') => local.some(({ addresses }) => addresses[0] === router)
+  // A task and its successor can both be listed with a fixed address.
+  const nodes = new Map(remote.map(({ endpoint, node }) => [endpoint.addresses[0], node]))
+  return [...nodes].flatMap(([client, node]) => {
+    const report = node.routerClients?.find(
+      ({ networkId, address }) => networkId === network.id && address === client,
+    )
+    if (report === undefined || !report.routes.some(({ router }) => isLocal(router))) return []
+    return {
+      name: String(getTable(report.address)),
+      from: `iifname "${overlayDevice}" ip saddr ${report.address}`,
+      to: `oifname "${overlayDevice}" ip daddr ${report.address}`,
+      routes: cleanRoutes(report).map((route) =>
+        isLocal(route.router) ? route : { destination: route.destination },
+      ),
     }
-    if (peer === undefined) resolved.push({ destination })
-    // As with `ip route add default dev eth0`, which has no peer in mind.
-    else if (peer === 'on-link' && prefixLength({ destination }) === 0) resolved.push({ destination })
-    else resolved.push({ destination, router: findRouter(peer, local, holders) ?? 'absent' })
-  }
-  return resolved
+  })
 }
 
-function markPacket({ destination, router }: ResolvedRoute): string {
-  const mark =
-    router === undefined ? '' : ` meta mark set ${router === 'absent' ? noTable : getTable(router)}`
-  return `ip daddr ${destination}${mark} accept`
-}
+const markPacket = ({ destination, router }: ResolvedRoute): string =>
+  `ip daddr ${destination}${router === undefined ? '' : ` meta mark set ${getTable(router)}`} accept`
 
-const checkSource = ({ destination, router }: ResolvedRoute): readonly string[] => [
-  ...(typeof router === 'object' ? [`ip saddr ${destination} iifname "${router.device}" accept`] : []),
-  `ip saddr ${destination} drop`,
-]
+/** @param devices the interface of each local router. */
+function checkSource(
+  { destination, router = '' }: ResolvedRoute,
+  devices: ReadonlyMap<string, string>,
+): readonly string[] {
+  const device = devices.get(router)
+  const accept = device === undefined ? [] : [`ip saddr ${destination} iifname "${device}" accept`]
+  return [...accept, `ip saddr ${destination} drop`]
+}

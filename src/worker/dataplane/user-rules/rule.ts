@@ -145,11 +145,14 @@ export function listSources(
     for (const line of listLines(chain)) {
       for (const [, target = ''] of line.matchAll(/(?:-[jg]|jump|goto) ([^\s,]+)/g)) chains.add(target)
       const value = /(?:^| )(?:-s|ip saddr(?: !=)?) (\{[^}]*\}|\S+)/.exec(line)?.[1] ?? ''
-      for (const source of value.match(/(?<![\d.])(10|100|172|192\.168)\.[\d./]+/g) ?? []) sources.add(source)
+      for (const source of listPrivateSources(value)) sources.add(source)
     }
   }
   return sources.size === 0 ? [] : [{ name, family, rules: [], sources: [...sources] }]
 }
+
+export const listPrivateSources = (text: string): readonly string[] =>
+  text.match(/(?<![\d.])(10|100|172|192\.168)\.[\d./]+/g) ?? []
 
 const intersect = (a: Match, b: Match): Match => ({
   protocols: [...a.protocols, ...b.protocols],

@@ -29,6 +29,8 @@ export function parseSetup(input: SetupInput): ContainerSetup | undefined {
   const { listing, endpoint, network, given, before, now } = input
   const device = listing.links.find(({ mac }) => mac === endpoint.mac)?.name
   const { subnet = '', gateway } = network.subnets[0] ?? {}
+  // The next hop of `routesViaHost` has a route of its own. It stays when `docker_gwbridge` gets another subnet.
+  const host = endpoint.routesViaHost && findOutsideHop(listing, device, subnet)
   const known = new Set(given.map(normalizeAddress))
   const addresses = new Map<string, number>()
   const routes: OwnRoute[] = []
@@ -40,7 +42,8 @@ export function parseSetup(input: SetupInput): ContainerSetup | undefined {
     }
     if (entry.kind !== 'route' || entry.table !== undefined || isIpv6(entry.destination)) continue
     const { destination, via } = entry
-    const isUsual = via === undefined ? isInside(subnet, withoutPrefix(destination)) : via === gateway
+    const isOnLink = isInside(subnet, withoutPrefix(destination)) || destination === `${host}/32`
+    const isUsual = via === undefined ? isOnLink : via === gateway || via === host
     const mayLeadToPeer = entry.device === device && isSpecial !== true && !isUsual
     routes.push({ destination, ...(mayLeadToPeer && { peer: via ?? 'on-link' }) })
   }
@@ -53,4 +56,15 @@ export function parseSetup(input: SetupInput): ContainerSetup | undefined {
   if (!hasPeer) return addresses.size === 0 ? undefined : { addresses, routes: [] }
   // The sort is stable, and the kernel lists the lowest metric first.
   return { addresses, routes: routes.sort((a, b) => prefixLength(b) - prefixLength(a)) }
+}
+
+function findOutsideHop(
+  { entries }: SetupInput['listing'],
+  device: string | undefined,
+  subnet: string,
+): string | undefined {
+  const hops = entries.flatMap(({ entry }) =>
+    entry.kind === 'route' && entry.device === device ? (entry.via ?? []) : [],
+  )
+  return hops.find((hop) => !isIpv6(hop) && !isInside(subnet, hop))
 }

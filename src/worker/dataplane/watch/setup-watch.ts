@@ -12,6 +12,7 @@ import { namespaceAt } from '../namespace-at.js'
 import { sysctlEntry } from '../netlink/entries.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 import type { ContainerSetup, ContainerSetups } from '../plan/container-setup.js'
+import { listProxyArpSettings } from '../plan/overlay-uplink.js'
 import { parseSetup } from './setup-listing.js'
 import { Throttle, type ThrottleOptions } from './throttle.js'
 
@@ -108,11 +109,8 @@ export class SetupWatch {
     })
     if (waiting.length === 0 || !(await this.#target.apply(waiting))) return
     for (const [networkId, members] of groupBy(waiting, (endpoint) => endpoint.networkId)) {
-      const entries = members.flatMap(({ device }) => [
-        sysctlEntry(`net.ipv4.neigh.${device}.proxy_delay`, '0'),
-        sysctlEntry(`net.ipv4.conf.${device}.proxy_arp`, '1'),
-      ])
-      const operations = entries.map((entry) => ({ verb: 'set', entry }) as const)
+      const settings = members.flatMap(({ device }) => listProxyArpSettings(device))
+      const operations = settings.map((setting) => ({ verb: 'set', entry: sysctlEntry(...setting) }) as const)
       await changeAll(this.#kernel, getNamespaceName(networkId), operations)
       for (const { setup } of members) this.#answered.add(setup)
     }

@@ -23,6 +23,7 @@ import {
   isNodeLocal,
   isHostReachable,
   meetsHostAsInCompose,
+  routesViaHost,
   isPublished,
   listOverlayNetworks,
 } from '../task-networks.js'
@@ -225,6 +226,7 @@ export class TaskNamespaces implements Attacher {
         isHostReachable: isHostReachable(task, attachment),
         fromCompose: meetsHostAsInCompose(task, attachment),
       })),
+      routesViaHost: routesViaHost(task),
       isPublished: isPublished(task),
       gateway: await abortable(signal, this.#gatewaySettings()),
       hostPorts: ports,

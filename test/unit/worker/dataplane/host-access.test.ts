@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { parseIpSubnet } from '../../../../src/model/networks/ip.js'
 import { listHostAccess, type HostAccessInput } from '../../../../src/worker/dataplane/plan/host-access.js'
 import { parseIptables } from '../../../../src/worker/dataplane/user-rules/iptables-listing.js'
 import { parseNftTable } from '../../../../src/worker/dataplane/user-rules/nftables-listing.js'
+import { readPostgresSources } from '../../../../src/worker/dataplane/user-rules/postgres-access.js'
 import { dualStackNetwork as network } from '../../../lib/fakes/network-tables.js'
 import { ipv4Gateway } from '../../../lib/network/gateway.js'
 
@@ -111,4 +116,21 @@ test("only the rules for the host's own ports name sources", () => {
     chains.map(({ sources }) => sources),
     [['172.16.0.0/12'], ['10.0.2.0/24', '172.18.0.0/16']],
   )
+})
+
+test("the host's pg_hba.conf names sources, and a named pipe in its place blocks nothing", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'skep-postgres-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  const [debian, redHat] = [join(root, 'etc/postgresql/17/main'), join(root, 'var/lib/pgsql/data')]
+  for (const directory of [debian, redHat]) mkdirSync(directory, { recursive: true })
+  const lines = [
+    'local all all peer',
+    '# host all all 10.1.0.0/16 md5',
+    'host all all 127.0.0.1/32 md5',
+    'hostssl shop all 172.16.0.0/12 md5 # Docker',
+    'host all all 10.0.2.0 255.255.254.0 md5',
+  ]
+  writeFileSync(join(debian, 'pg_hba.conf'), lines.join('\n'))
+  execFileSync('mkfifo', [join(redHat, 'pg_hba.conf')])
+  assert.deepEqual(await readPostgresSources(root), ['172.16.0.0/12', '10.0.2.0/23'])
 })

@@ -630,7 +630,13 @@ describe('networks of the swarm on an engine', () => {
       [{ Name: 'web.netweb', Driver: 'skep', IPAM: { Driver: 'null', Config: [] } }],
     )
     assert.deepEqual(plan.NetworkingConfig?.EndpointsConfig?.['web.netweb'], {
-      DriverOpts: { own: '1', 'skep.task': next.id, 'skep.routed': 'true', 'skep.address': '10.60.0.3/24' },
+      DriverOpts: {
+        own: '1',
+        'skep.task': next.id,
+        'skep.routed': 'true',
+        'skep.via-host': 'true',
+        'skep.address': '10.60.0.3/24',
+      },
     })
     await upgraded.join(old, await api.inspectContainer(id), never)
     assert.deepEqual(Object.keys((await api.inspectContainer(id)).NetworkSettings.Networks ?? {}), ['web'])
