@@ -109,7 +109,8 @@ void describe("a project's network", { skip: needs('nftables') }, () => {
     await expect(app, gateway, 7000, 'host 10.0.2.11')
   })
 
-  void test('a subnet that the host uses stays its own, and the closed port is reported', async () => {
+  void test('a subnet that the host uses stays its own, and the closed port is reported', async (t) => {
+    t.after(() => lab.run(1, 'ip route flush 10.0.0.0/16'))
     lab.run(1, `ip route add 10.0.0.0/16 via ${internet}`)
     await dataPath().call('reconcile')
     const conditions = await dataPath().call('conditions')

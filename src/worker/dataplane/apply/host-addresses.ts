@@ -4,6 +4,7 @@ import { isIpv6 } from '../addresses.js'
 import { ownProtocol } from '../netlink/entries.js'
 import type { HostRoute } from '../plan/host-access.js'
 import type { Underlay } from '../plan/underlay.js'
+import { hostMac } from '../plan/uplink.js'
 import type { CommandRunner } from './command-runner.js'
 
 /** Reads the host's own interfaces, addresses and routes with `ip`. */
@@ -11,6 +12,8 @@ import type { CommandRunner } from './command-runner.js'
 const usualMtu = 1500
 
 interface Interface {
+  /** The MAC address. */
+  readonly address?: string
   readonly ifname: string
   readonly mtu: number
   readonly addr_info?: readonly { readonly local?: string }[]
@@ -67,10 +70,11 @@ export async function hostRoutes(runner: CommandRunner): Promise<readonly HostRo
   })
 }
 
-/** Lists the host's IPv4 addresses, except loopback. Node.js would omit those of an idle `docker0`. */
+/** Lists the host's IPv4 addresses, except loopback and Skep's own. Node.js would omit those of an idle `docker0`. */
 export async function listHostAddresses(runner: CommandRunner): Promise<readonly string[]> {
   const interfaces = await queryIp<Interface>(runner, 'addr', 'show')
   return interfaces
+    .filter(({ address }) => address !== hostMac)
     .flatMap(({ addr_info = [] }) => addr_info.flatMap(({ local }) => local ?? []))
     .filter((address) => !isIpv6(address) && !address.startsWith('127.'))
 }

@@ -50,7 +50,7 @@ export interface MeshInput {
   readonly idleTimeouts: boolean
   readonly userRules?: UserRules
   readonly hostAccess?: readonly HostAccess[]
-  /** The host's IPv4 addresses. */
+  /** The host's IPv4 addresses, except those that Skep has given it. */
   readonly hostAddresses?: readonly string[]
 }
 
