@@ -110,8 +110,20 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
     assert.match(JSON.stringify(refusal.json()), /No other node can run web/)
   })
 
-  await t.test('--wait fails if the node cannot report the end of its tasks', async () => {
+  await t.test('a script starts a move, and gets its outcome and its refusals as JSON', async () => {
     await activate('node-2')
+    const run = async (line: string) =>
+      JSON.parse((await skep(cluster.node(1), [...line.split(' '), '--format', 'json'])).stdout) as Record<
+        string,
+        string
+      >
+    const { id, state } = await run('volume move data node-2 --replace')
+    assert.equal(state, 'done')
+    const { code, message } = await run(`operation cancel ${id}`)
+    assert.deepEqual([code, message], ['FailedPrecondition', `operation ${id} has already ended: it is done`])
+  })
+
+  await t.test('--wait fails if the node cannot report the end of its tasks', async () => {
     await cluster.takeDown(3)
     assert.match(await drain('--wait node-3', 1), /node-3 is down, so nobody knows/)
   })
