@@ -22,7 +22,6 @@ import {
 import { serve, type RequestOf } from '../../routes/serve.js'
 import type { View } from '../../store/schema.js'
 import { createDataInspector } from '../../wire/calls/inspect-data.js'
-import { groupIntoSets, listLostParts, splitByBackup } from './manager/lost-data.js'
 import { findBackup, findBackupToRestore } from './manager/plans.js'
 import type { RestoreContext } from './manager/prepare-restore.js'
 
@@ -125,6 +124,7 @@ export function registerRestoreRoutes(app: FastifyInstance, { env, backend: { sw
 
   serve(app, operations.planLost, async ({ access, body }, reply) => {
     const { findJobs, prepareSet } = await loadPreparation()
+    const { groupIntoSets, listLostParts, splitByBackup } = await import('./manager/lost-data.js')
     const manager = await access.manager()
     const { view } = manager
     const terms = readLostTerms(view, body)

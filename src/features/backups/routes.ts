@@ -49,6 +49,7 @@ import {
   checkTakeOver,
   findBackup,
   hasBackups,
+  isLost,
   isRebuilding,
   listHeldData,
   listUnsavedCopies,
@@ -56,7 +57,6 @@ import {
   swarmPlan,
   type BackupPlan,
 } from './manager/plans.js'
-import { isLost } from './manager/lost-data.js'
 import { registerRestoreRoutes } from './restore-routes.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve } from '../../routes/serve.js'

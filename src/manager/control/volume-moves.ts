@@ -39,7 +39,6 @@ import { listCopies, findCopy, findReplicaService, findReplicaSpec, listTasksUsi
 import { hasRestoredDump } from '../data/leases.js'
 import { listTaskDataMounts, mayMount } from '../data/mounts.js'
 import { abandonMove, findActiveMove, mustNotBeMoving } from '../data/moves.js'
-import { listRunningOperations } from '../operations/operations.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -301,7 +300,8 @@ function findMoveObstacle(spec: Service['spec'], volume: VolumeName, target: Nod
 }
 
 function removeOldMoves(tx: Tx): void {
-  const childIds = new Set(listRunningOperations(tx).flatMap(({ childIds }) => childIds))
+  const parents = tx.operations.unsorted().filter(({ status }) => status.state === 'running')
+  const childIds = new Set(parents.flatMap(({ childIds }) => childIds))
   const isNeeded = (move: VolumeMove) => {
     const { id, setId = id, recovery, failover, restore } = move
     if (childIds.has(id) || childIds.has(setId)) return true

@@ -1,15 +1,14 @@
 // Finds the data that was lost with its node, and groups it into the sets in which it is restored.
 import { skipFailing } from '../../../env/error-boundary.js'
-import { findReplicaService, isMissing, isRestorable } from '../../../manager/data/copies.js'
+import { findReplicaService, isRestorable } from '../../../manager/data/copies.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
 import { requireCluster } from '../../../model/cluster/cluster-of.js'
 import { hasCode } from '../../../model/errors.js'
-import type { LocalVolume } from '../../../model/objects.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isWithin, parseVolumeName } from '../../../model/volumes/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { listHistory } from './catalogue.js'
-import { findBackup, listHeldData } from './plans.js'
+import { findBackup, isLost, listHeldData } from './plans.js'
 import type { RestoreContext } from './prepare-restore.js'
 
 /** The lost data of one replica. */
@@ -24,10 +23,6 @@ export interface LostSet {
   readonly owner: string
   readonly parts: LostPart[]
 }
-
-/** A copy is not lost if a node has newer files of it, because the user must then choose. */
-export const isLost = (view: View, copy: LocalVolume): boolean =>
-  !(copy.state?.kind === 'unconfirmed' && copy.state.newerOn) && isMissing(view, copy)
 
 /** @param nodeId limits the list to one node's data. */
 export function listLostParts(view: View, nodeId?: string): readonly LostPart[] {

@@ -9,6 +9,7 @@ import {
   listCopies,
   findCopy,
   findReplicaCopy,
+  isMissing,
   isRestorable,
   isScaledAway,
   findReplicaService,
@@ -135,6 +136,10 @@ export function listReplicaData(view: View, tryKey = noBoundary): readonly Repli
 export function listHeldData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
   return listReplicaData(view, tryKey).filter(({ replica }) => findHolder(view, replica) === replica)
 }
+
+/** A copy is not lost if a node has newer files of it, because the user must then choose. */
+export const isLost = (view: View, copy: LocalVolume): boolean =>
+  !(copy.state?.kind === 'unconfirmed' && copy.state.newerOn) && isMissing(view, copy)
 
 /** Finds the mount through which a replica writes to a volume or path. */
 export function findMount(
