@@ -3,6 +3,7 @@ import { formatBytes } from '../../model/text/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
+import { setOutcome } from '../outcome.js'
 import { formatTable } from '../table.js'
 import { connect } from '../target.js'
 import { formatPrunedLeftovers } from '../volume/leftover-text.js'
@@ -26,11 +27,10 @@ files, and lists the others. On a manager it prunes all nodes, and on a worker o
     const client = connect()
     const route = dryRun ? 'POST /skep/v1/prune/plan' : 'POST /skep/v1/prune'
     let result = await call(client, route, { query: { node } })
-    const say = (text: string) => format === 'text' && console.log(text)
-    if (result.nodes.length > 0) say(pruneText(result, dryRun))
-    if (volumes) result = await deleteKeptLeftovers(client, result, { dryRun, yes, say })
-    else for (const line of adviseOnKeptLeftovers(result, node)) say(line)
-    printAs(format, result)
+    printAs(format, result, result.nodes.length > 0 ? pruneText(result, dryRun) : undefined)
+    if (volumes) result = await deleteKeptLeftovers(client, result, { dryRun, yes, say: console.log })
+    else for (const line of adviseOnKeptLeftovers(result, node)) console.log(line)
+    setOutcome(result)
     for (const warning of result.warnings ?? [])
       console.error(`WARNING: some leftovers were not checked: ${warning}`)
     for (const error of result.errors) console.error(`skep: ${error}`)

@@ -40,10 +40,8 @@ export async function deleteKeptLeftovers(
 ): Promise<PruneResult> {
   const unneeded = listUnneeded(result)
   if (unneeded.length === 0) return result
-  const list = formatLeftovers('TO DELETE WITH --volumes', unneeded).join('\n')
-  const asks = !dryRun && !yes
-  if (!asks) say(list)
-  else if (!(await agrees(`${list.trim()}\n\nTheir files may exist nowhere else. Delete them forever?`)))
+  say(formatLeftovers('TO DELETE WITH --volumes', unneeded).join('\n'))
+  if (!dryRun && !yes && !(await agrees('Their files may exist nowhere else. Delete them forever?')))
     return { ...result, errors: [...result.errors, 'cancelled; these leftovers stay'] }
 
   const errors = [...result.errors]

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { NodeVolumeList } from '../../../src/routes/schema/local-volumes.js'
+import type { PruneResult } from '../../../src/routes/schema/prune.js'
 import { eventually } from '../../lib/eventually.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { BackupLab } from '../../lib/labs/backup-lab.js'
@@ -101,6 +102,10 @@ suite('the leftovers of a year', { skip }, () => {
     const [command] = /(?<=^ +)skep prune --volumes/m.exec(pruned) ?? assert.fail()
     assert.match(await lab.run(command, 1), /no terminal to ask on: add --yes/)
     assert.equal((await listLeft('shop_data')).length, databases.length)
+    const { leftovers = [] } = JSON.parse(
+      await lab.run(`${command} --dry-run --format json 2>/dev/null`),
+    ) as PruneResult
+    assert.ok(leftovers.length > databases.length && leftovers.every(({ keptBecause }) => !keptBecause))
     t.diagnostic(await lab.run(`${command} --yes`))
     t.diagnostic(await lab.run('skep volume ls'))
     assert.deepEqual(
