@@ -44,7 +44,8 @@ export function describeOutages(
       if (outcome !== 'move')
         return moved.includes(task) ? undefined : `${taskName} will wait until the node is back${because}`
       if (!belongsTo(task, singles)) return undefined
-      return `${taskName} will restart on another node, as in an update. It has no second replica.`
+      const again = at < drains.length - 1 ? ', and again if that node is drained later' : ''
+      return `${taskName} will restart on another node, as in an update${again}. It has no second replica.`
     }
 
     const lines = [

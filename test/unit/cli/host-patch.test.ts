@@ -186,7 +186,9 @@ describe('the plan names the outage', () => {
       describeAll([drainOf(taskOf('once.1.a', 'stop', 'for good'))]),
       /once\.1\.a will stop: for good/,
     )
-    assert.match(describeAll([drainOf(taskOf('mail.1.a', 'move'))]), /mail\.1\.a will restart/)
+    const single = drainOf(taskOf('mail.1.a', 'move'))
+    assert.match(describeAll([single]), /mail\.1\.a will restart on another node, as in an update\./)
+    assert.match(describeAll([single, drainOf()]), /will restart .* again if that node is drained later/)
     assert.equal(describeAll([drainOf(taskOf('web.1.a', 'move'))]), '')
   })
 
