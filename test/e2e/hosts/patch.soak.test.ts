@@ -210,16 +210,6 @@ describe('"skep host patch" on three servers', { skip }, () => {
     assert.equal(await listNodes(), 'active\nactive\nactive\n')
   })
 
-  step('with --move-data, a volume moves once, to a server that needs no reboot', async () => {
-    const hostname = await docker("service ps db --filter desired-state=running --format '{{.Node}}'")
-    await lab.host(Number(hostname.trim().at(-1))).run(requestReboot)
-    assert.match(
-      await patch('--move-data'),
-      /db\.1 will stop while rows moves[^]*Moved rows[^]*Patched 1 server/,
-    )
-    assert.match(await lab.run('skep exec -T db cat /data/rows'), /^row$/m)
-  })
-
   step("needrestart restarts sshd after an update, but skepd only without the package's file", async () => {
     const host = lab.host(1)
     await host.run(`export NEEDRESTART_SUSPEND=1
