@@ -17,7 +17,7 @@ services:
     volumes: [data:/var/lib/postgresql/data]
   web:
     image: postgres
-    entrypoint: [sh, -c, 'echo a >/uploads/$$HOSTNAME; echo b >/cache/page; exec sleep 9999']
+    entrypoint: [sh, -c, 'echo a >$$(mktemp -p /uploads); echo b >/cache/page; exec sleep 9999']
     stop_signal: SIGKILL
     environment: { RELEASE: '${release}' }
     volumes: [uploads:/uploads, cache:/cache]
