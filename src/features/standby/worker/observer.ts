@@ -78,16 +78,17 @@ export class Observer {
     this.#publish()
   }
 
-  #awaitPulse(signal: AbortSignal): void {
+  /** @param wasPaused the pause may have ended just now, and the server then needs a whole timeout to answer. */
+  #awaitPulse(signal: AbortSignal, wasPaused = false): void {
     this.#cancelTimer?.()
     if (signal.aborted) return
     const cancel = this.#env.after(pulseTimeoutMs, () => {
       if (!answersQueries(this.#last?.report)) return
       void this.#isPaused().then((isPaused) => {
         if (this.#cancelTimer !== cancel || this.#last === undefined) return
-        this.#silence = isPaused ? 'paused' : 'unresponsive'
+        this.#silence = isPaused || wasPaused ? 'paused' : 'unresponsive'
         this.#publish()
-        this.#awaitPulse(signal)
+        this.#awaitPulse(signal, isPaused)
       })
     })
     this.#cancelTimer = cancel
