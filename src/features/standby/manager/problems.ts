@@ -15,7 +15,7 @@ import { hasStandby } from '../../../model/services/standby.js'
 import { isServing } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/store.js'
 import { findPairHostname, findPairService, findPairTask, listPairCopies } from './lookup.js'
-import { explainUnprotected } from './protection.js'
+import { explainMissingQuorum, explainUnprotected } from './protection.js'
 
 /** Reports a database that is not protected now, and the files that its former primaries have left. */
 export function findStandbyProblems({ view }: ProblemFacts, service: Service): Findings {
@@ -39,7 +39,7 @@ function findUnprotected(view: View, pair: StandbyPair): readonly Problem[] {
       topic: problemId('unprotected', name),
       kind: 'unprotected',
       text: `${name} ${isDown ? 'is down' : 'would not survive the loss of a server'}, because ${reason}`,
-      remedies: [...(isDown ? suggestGivingUp(view, pair) : []), suggestLogs(name)],
+      remedies: [...(isDown ? suggestGivingUp(view, pair) : suggestThirdVote(view, pair)), suggestLogs(name)],
       services: [name],
       ...blameDownNode(view, nodeIds),
     },
@@ -70,6 +70,11 @@ function suggestGivingUp(view: View, { id, primarySlot, isUnconfirmed }: Standby
         command: argv('skep volume forget', source, { '--node': hostname }),
       },
     ])
+}
+
+function suggestThirdVote(view: View, pair: StandbyPair): readonly Remedy[] {
+  if (explainMissingQuorum(view, pair) === undefined) return []
+  return [{ text: "Give the swarm three managers, with 'skep host add' or 'docker node promote'." }]
 }
 
 const suggestLogs = (name: string): Remedy => ({

@@ -75,7 +75,7 @@ function describeTrouble(view: View, { id, notes }: StandbyPair, slot: PairSlot)
 }
 
 /** Only a leader can promote the standby, or let the primary go on without it. */
-function explainMissingQuorum(view: View, { id }: StandbyPair): string | undefined {
+export function explainMissingQuorum(view: View, { id }: StandbyPair): string | undefined {
   const node = ([1, 2] as const)
     .flatMap((slot) => view.nodes.get(findPairTask(view, id, slot)?.nodeId) ?? [])
     .find((node) => !hasQuorumWithout(view, node.id))
