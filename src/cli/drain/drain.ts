@@ -19,6 +19,8 @@ export interface DrainOptions {
   readonly format: 'text' | 'json'
   /** Shortens the name or path of a volume for display. */
   readonly short: ShortPath
+  /** Is called when the leader has taken the work over. */
+  readonly onStart?: (plan: DrainPlan, operationId: string) => void
 }
 
 /** One run of `skep drain`. The leader moves the data and waits for the tasks, so it goes on if this run ends. */
@@ -85,6 +87,7 @@ export class Drain {
     const client = this.#client
     if (!moveData) this.#report(plan)
     const { operationId } = await call(client, 'POST /skep/v1/nodes/{id}/drain', { id, query: { moveData } })
+    this.#options.onStart?.(plan, operationId)
     const isStopping = ({ step }: OperationResponse) => step === 'stopping'
     const drained = await watchParent(
       client,

@@ -1,5 +1,6 @@
 // Each `skep host` command first computes a plan, shows it, and asks for confirmation. This file has the types of a
 // plan, and that shared dialog.
+import { wrongState } from '../../model/errors.js'
 import { confirm } from '../ask.js'
 import { printAs } from '../flags.js'
 import { formatTable } from '../table.js'
@@ -36,7 +37,7 @@ export const getPrinter = ({ format }: PlanOptions) => (format === 'json' ? cons
 export async function approve(plan: HostPlan, options: PlanOptions): Promise<boolean> {
   const { steps, notes, obstacles } = plan
   printAs(options.format, plan)
-  if (obstacles.length > 0) throw new Error(['nothing has changed, because:', ...obstacles].join('\n  '))
+  if (obstacles.length > 0) throw wrongState(['nothing has changed, because:', ...obstacles].join('\n  '))
   const print = getPrinter(options)
   const rows = formatTable([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])
   print([steps.length === 0 ? 'Nothing to change.' : rows.join('\n'), ...notes].join('\n\n'))

@@ -1,8 +1,9 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { hasCode } from '../../model/errors.js'
+import { hasCode, wrongState } from '../../model/errors.js'
 import { call } from '../../routes/call.js'
 import { Drain } from '../drain/drain.js'
 import { shortPaths } from '../names/index.js'
+import { setOutcome } from '../outcome.js'
 import { followRecoveries } from '../volume/recovery.js'
 import { askToRerun, followLostRestore } from '../volume/restore-lost.js'
 import { formatContextUrl, examineContext, fetchNodeId, saveContext } from './context.js'
@@ -98,9 +99,11 @@ export async function removeHost(
       if (context !== undefined) await saveContext(context, api)
       const request = { json: { ...json, rerunsJobs } }
       const { operationId } = await call(api, 'POST /skep/v1/backups/restore-lost', request)
+      setOutcome({ ...plan, operationId })
       const { operation, moveIds } = await followLostRestore(api, operationId)
+      setOutcome({ ...plan, operationId, operation })
       if (operation.state !== 'done')
-        throw new Error(`${hostname} stays in the swarm. Remove the cause, and run this command again`)
+        throw wrongState(`${hostname} stays in the swarm. Remove the cause, and run this command again`)
       if ((await followRecoveries(api, moveIds)) !== 0) process.exitCode = 1
       const lacking =
         lost?.unsaved.map(({ replica, volume }) => `${replica} still lacks ${short(volume)}`) ?? []
