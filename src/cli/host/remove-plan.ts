@@ -178,7 +178,7 @@ function describeRestores(hostname: string, plan: LostRestorePlan, short: ShortP
     ...warnings,
     ...unsaved.map(
       ({ replica, volume }) =>
-        `${short(volume)} has no backup, so ${replica} will wait until you run ${quoteCommand(argv('skep volume forget', volume))}`,
+        `${short(volume)} has no backup, so ${replica} will wait. To start it empty, run ${quoteCommand(argv('skep volume forget', volume))}`,
     ),
     ...refusals.map((refusal) => `${hostname} will stay in the swarm, because of ${refusal}`),
   ]

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { restoreWarnings } from '../../manager/data/leases.js'
+import { describeOldCopies, restoreWarnings } from '../../manager/data/leases.js'
 import { findNode } from '../../manager/control/lookup.js'
 import type { WriteArgs } from '../../manager/control/interface.js'
 import { chooseSnapshot, parseTimeLimit, snapshotPath } from '../../model/backups/backups.js'
@@ -124,7 +124,8 @@ export function registerRestoreRoutes(app: FastifyInstance, { env, backend: { sw
 
   serve(app, operations.planLost, async ({ access, body }, reply) => {
     const { findJobs, prepareSet } = await loadPreparation()
-    const { groupIntoSets, listLostParts, splitByBackup } = await import('./manager/lost-data.js')
+    const { groupIntoSets, listLostParts, splitByBackup, warnOfNewerDatabases } =
+      await import('./manager/lost-data.js')
     const manager = await access.manager()
     const { view } = manager
     const terms = readLostTerms(view, body)
@@ -136,6 +137,8 @@ export function registerRestoreRoutes(app: FastifyInstance, { env, backend: { sw
       try {
         const split = await splitByBackup(getContext(view), parts)
         unsaved.push(...split.unsaved)
+        for (const { replica, volume } of split.unsaved)
+          warnings.push(...describeOldCopies(view, replica, volume))
         if (split.saved.length === 0) continue
         const set = await prepareSet(getContext(view), findJobs(view, split.saved), terms)
         const previews = set.parts.map(async (part) => ({
@@ -143,7 +146,7 @@ export function registerRestoreRoutes(app: FastifyInstance, { env, backend: { sw
           ...(await previewRestore(manager, part)),
         }))
         restores.push(...(await Promise.all(previews)))
-        warnings.push(...set.warnings)
+        warnings.push(...set.warnings, ...warnOfNewerDatabases(view, split.saved))
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error
         refusals.push(`${owner}: ${error.message}`)

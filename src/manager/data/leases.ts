@@ -4,6 +4,7 @@
 import { parseBackupRules } from '../../model/backups/backups.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
 import {
+  getOldSinceMs,
   isUnconfirmed,
   parseVolumeName,
   parseServiceName,
@@ -12,6 +13,7 @@ import {
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
+import { nodeArgument } from '../policy/node-argument.js'
 import { listCopies, findCopy, findReplicaService, isScaledAway } from './copies.js'
 
 type Source = Pick<VolumeMove, 'volumes' | 'from'>
@@ -105,6 +107,9 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const { replica, snapshot, jobs = [], rerunsJobs } = restore
   const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${formatSecond(outage.lostAtMs)}`
   const warnings = [`${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`]
+  if (outage !== undefined)
+    for (const name of restore.names ?? [])
+      warnings.push(...describeOldCopies(view, replica, name, snapshot.atMs))
   if (isScaledAway(view, replica))
     warnings.push(
       `${replica} does not run, so clients see none of these files until its service is scaled up`,
@@ -122,4 +127,25 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
     warnings.push(`the backup lacks the work of ${job}, which finished later. ${remedy}`)
   }
   return warnings
+}
+
+/**
+ * Names the copies of lost data that a move has left on other nodes, because they may have more than a backup.
+ * @param backupAtMs leaves out the copies that were given up before that time.
+ */
+export function describeOldCopies(
+  view: View,
+  replica: string,
+  name: string,
+  backupAtMs = 0,
+): readonly string[] {
+  // A former standby's files would start read-only.
+  if (view.standbyPairs.get(parseServiceName(replica)) !== undefined) return []
+  return listCopies(view, parseVolumeName(name)).flatMap((copy) => {
+    const sinceMs = getOldSinceMs(copy) ?? 0
+    if (sinceMs <= backupAtMs || isDownOrRemoved(view, copy.nodeId)) return []
+    const command = quoteCommand(argv('skep volume use', name, nodeArgument(view, copy)))
+    const newer = backupAtMs === 0 ? '' : ', which is later than the backup'
+    return `${copy.hostname} still has ${name} as of ${formatSecond(sinceMs)}${newer}. To go on with those files, run ${command}`
+  })
 }

@@ -228,7 +228,7 @@ const LostRestorePlanSchema = responseStruct(
       ),
       'The data that stays lost.',
     ),
-    warnings: SetRestoreSchema.properties.warnings,
+    warnings: texts('Data that does not fit together, and old copies of data without a backup.'),
     refusals: texts('Why the set of a stack cannot be restored. The other stacks go on.'),
   },
   'What the restore of lost data would do.',

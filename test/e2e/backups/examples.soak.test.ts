@@ -31,7 +31,8 @@ test('the examples of backups work', { skip }, async (t) => {
         async () => (await lab.state('db.1')).lastRestore?.recovery?.step === 'ended',
       )
     if (id === 'BackupRestoreLostPlan') await lab.run('skep volume restore db_data')
-    if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
+    // The backup of the swarm must know the restored directory.
+    if (id === 'BackupRestoreSwarm') await lab.run('skep backup now && docker swarm leave --force')
     if (id === 'BackupTakeOver')
       await eventually('the data', async () => (await lab.state('db.1')).lost.length === 0)
     return run(skepd, id, ['/mnt/backups', lab.bucket.directory])

@@ -12,7 +12,9 @@ import { awaitNodes, listOperations } from '../../../src/manager/operations/oper
 import type { OperationKindName, OperationStep, VolumeMove } from '../../../src/model/objects.js'
 import { done, getOperationId, keyRotationId } from '../../../src/model/operations/operations.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
-import { mayRun } from '../../../src/model/tasks/task-predicates.js'
+import { isRunning, mayRun } from '../../../src/model/tasks/task-predicates.js'
+import { replicaName } from '../../../src/model/volumes/local-volumes.js'
+import { describeMove } from '../../../src/routes/local-volumes/index.js'
 import { history, injectFault } from './failover-history.js'
 import { labels, type FailoverShop } from './failover-shop.js'
 
@@ -344,5 +346,40 @@ history(
     await killLeader(shop)
     await untilIdle(shop)
     assert.equal(readStatus(shop, keyRotationId)?.state, 'done')
+  },
+)
+
+history(
+  'the restore of lost files names a newer copy, and the database that keeps its rows',
+  async (shop) => {
+    await deployShop(shop)
+    const { control, view } = shop.manager
+    const worker = shop.nodeOf(shop.cluster.machines[3] ?? assert.fail())
+    const other = shop.nodeOf(shop.cluster.leader ?? assert.fail())
+    for (const [name, to] of [
+      ['shop_files', other],
+      ['shop_files', worker],
+      ['shop_db', other],
+    ] as const) {
+      await control.moveVolume({ name, to: to.id, replace: true })
+      await untilIdle(shop)
+    }
+    await loseWorker(shop)
+    const { id } = await control.restoreLostData(latest)
+    const findRestore = () => shop.moves.find(({ restore }) => restore !== undefined)
+    await until(shop, 'the restore', () => findRestore() !== undefined, 1)
+    assert.match(
+      view.operations.get(id)?.warnings?.join() ?? '',
+      /shop_db.1 is not restored, .* shop_files.1/,
+    )
+    const { warnings = [] } = describeMove(view, findRestore()?.id ?? '')
+    const [, name = '', node = ''] =
+      /later than the backup.*'skep volume use (\S+) (\S+)'/.exec(warnings.join()) ?? []
+
+    await control.cancelOperation({ id })
+    await control.useVolume({ name, nodeId: node, marker: { atMs: 0 } })
+    await until(shop, 'the files', () =>
+      view.tasks.by('node', other.id).some((task) => replicaName(task) === 'shop_files.1' && isRunning(task)),
+    )
   },
 )

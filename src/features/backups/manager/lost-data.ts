@@ -8,8 +8,9 @@ import { getStackName } from '../../../model/stacks/stack.js'
 import { isWithin, parseVolumeName } from '../../../model/volumes/local-volumes.js'
 import type { View } from '../../../store/schema.js'
 import { listHistory } from './catalogue.js'
-import { findBackup, isLost, listHeldData } from './plans.js'
+import { findBackup, isLost, listBackupPlans, listHeldData, type DataPlan } from './plans.js'
 import type { RestoreContext } from './prepare-restore.js'
+import { precedes } from './sets.js'
 
 /** The lost data of one replica. */
 export interface LostPart {
@@ -49,6 +50,19 @@ export function groupIntoSets(view: View, parts: readonly LostPart[]): readonly 
 
 function overlap(a: LostPart, b: LostPart): boolean {
   return a.volumes.some((one) => b.volumes.some((other) => isWithin(one, other) || isWithin(other, one)))
+}
+
+/** Warns of the databases that keep their rows while the files of their stack go back, as after a standby has taken over. */
+export function warnOfNewerDatabases(view: View, parts: readonly LostPart[]): readonly string[] {
+  const plans = listBackupPlans(view, skipFailing).filter((plan) => plan.kind === 'data')
+  const isRestored = ({ id }: DataPlan) => parts.some(({ replica }) => replica === id)
+  return plans
+    .filter((plan) => !isRestored(plan))
+    .flatMap((database) => {
+      const files = plans.filter((plan) => isRestored(plan) && precedes(database, plan)).map(({ id }) => id)
+      if (files.length === 0) return []
+      return `${database.id} is not restored, so its newer rows may lack their files in ${files.join(', ')}`
+    })
 }
 
 /** Separates the data that has a backup from the rest. @throws {SwarmError} if the target cannot be read. */

@@ -27,7 +27,14 @@ import { done, running, undone } from '../../../model/operations/operations.js'
 import { errorWithRemedies, otherStep } from '../../../model/problems/remedies.js'
 import { argv } from '../../../model/text/shell.js'
 import type { Tx, View } from '../../../store/store.js'
-import { groupIntoSets, listLostParts, splitByBackup, type LostPart, type LostSet } from './lost-data.js'
+import {
+  groupIntoSets,
+  listLostParts,
+  splitByBackup,
+  warnOfNewerDatabases,
+  type LostPart,
+  type LostSet,
+} from './lost-data.js'
 import { findJobs, prepareSet } from './prepare-restore.js'
 import { createRestoreSet, restoreSetKind } from './restore-set.js'
 
@@ -131,7 +138,7 @@ async function prepareNextSet(
       if (hasChanged(tx, saved, terms.lostNodeId)) return operation.status
       const child = createRestoreSet(env, tx, { parts, author })
       tx.update('operations', id, { lostData, childIds: [...childIds, child.id] })
-      addWarnings(tx, id, warnings)
+      addWarnings(tx, id, [...warnings, ...warnOfNewerDatabases(tx, saved)])
       return running('copying', `Restoring ${set.owner}`)
     }
   } catch (error) {
