@@ -1,3 +1,4 @@
+import { tolerating } from '../../client/daemon-client.js'
 import { asText, getValueAt } from '../../compose/tree.js'
 import { findSimilarNames } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
@@ -31,9 +32,16 @@ export async function remove(wanted: readonly string[], { node, dryRun, yes }: R
   console.log(formatDeletion(toRemove))
   if (dryRun) return
   if (!yes) await confirm('Delete these volumes forever?')
-  for (const { name, nodeId, hostname } of volumes) {
-    await call(api, 'DELETE /skep/v1/volumes/{id}', { id: name, query: { node: nodeId } })
-    console.log(`Deleted ${name} on ${hostname}.`)
+  const deleted = new Set<string>()
+  for (const { name, driver, nodeId, hostname } of volumes) {
+    // All nodes may share a plugin's volume, and then it is gone with the first.
+    const mayBeGone = driver !== 'local' && deleted.has(name)
+    const request = call(api, 'DELETE /skep/v1/volumes/{id}', { id: name, query: { node: nodeId } })
+    const response = await tolerating(mayBeGone ? [404] : [], request)
+    deleted.add(name)
+    console.log(
+      response === undefined ? `${hostname} no longer lists ${name}.` : `Deleted ${name} on ${hostname}.`,
+    )
   }
 }
 
