@@ -122,10 +122,14 @@ export function addUpgradeSteps({ findCommit, upgrade }: UpgradeOptions): void {
 
   /** Each manager refuses the new keys, whether it has been upgraded or not. */
   async function checkMixedManagers(): Promise<void> {
-    for (const address of managers) {
+    for (const [index, address] of managers.entries()) {
+      const isUpgraded = (await lab.host(index + 1).run('skepd --version')).includes(packageVersion())
       for (const key of Object.keys({ ...newKeys, ...newManagerKeys })) {
         const line = `skep ${writeNewProject([key])} deploy --host ssh://root@${address}`
-        const reason = `services\\.${key}\\.\\w+: needs cluster version 2, .* host upgrade`
+        // This `skep` deploys nothing through a manager without stored variables.
+        const reason = isUpgraded
+          ? `services\\.${key}\\.\\w+: needs cluster version 2, .* host upgrade`
+          : 'too old for this command.* upgrade it'
         assert.match(await lab.run(line, { code: 1 }), new RegExp(reason))
       }
     }
