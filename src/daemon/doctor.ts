@@ -110,10 +110,8 @@ export function createDoctor(
     clashes() {
       const gateway = dataPath?.gateway
       const overlays = dataPath?.networks() ?? []
-      return findClashes(runner, [
-        ...overlays,
-        ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : []),
-      ])
+      const networks = [...overlays, ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : [])]
+      return findClashes(runner, networks, gateway)
     },
   }
   return new Doctor(env, gauges, () => dataPath?.networks().map(({ id }) => id) ?? [])

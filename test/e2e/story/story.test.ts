@@ -176,7 +176,10 @@ suite('the story of a swarm', { skip }, () => {
     await lab.inTask('shop_app', 'truncate -s 3 /uploads/contract')
     await lab.run('skep backup now shop')
     assert.match(await lab.run('skep backup drill shop', 1), /contract: FAILED/)
-    assert.match(await lab.run('skep status', 1), /the backups of shop have failed their drill/)
+    const status = await lab.run('skep status', 1)
+    assert.match(status, /the backups of shop have failed their drill/)
+    // The hosts' own addresses in the shop's network are no clash.
+    assert.doesNotMatch(status, /overlaps/)
     for (const { docker } of lab.hosts.all) assert.doesNotMatch(await docker.ok('volume ls'), /drill|staging/)
   })
 

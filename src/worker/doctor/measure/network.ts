@@ -2,6 +2,8 @@
 import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
 import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { addressesOverlap } from '../../dataplane/addresses.js'
+import type { Gateway } from '../../dataplane/gateway.js'
+import { withoutAccessRoutes } from '../../dataplane/plan/host-access.js'
 import { hostListeners } from '../../dataplane/ports/host-listeners.js'
 import { doSubnetsOverlap, formatIpSubnet, parseIpSubnet } from '../../../model/networks/ip.js'
 import type { Clash, PortState } from '../facts.js'
@@ -36,10 +38,11 @@ export async function findClashes(
     readonly device?: string
     readonly subnets: readonly { readonly subnet: string }[]
   }[],
+  gateway: Gateway | undefined,
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
   // Ignore the route of an engine's bridge that is down. No container is attached to it, so nothing is unreachable.
-  const routes = (await hostRoutes(runner)).filter(
+  const routes = withoutAccessRoutes(await hostRoutes(runner), gateway).filter(
     ({ device, isDown }) => !(isDown && device.startsWith('br-')),
   )
   return networks.flatMap(({ name, device: own, subnets }) =>
