@@ -37,6 +37,12 @@ export async function removeHost(
   const found = findNode(nodes, name)
   const node = name.includes('@') ? { ...found, destination: name } : found
   const { id, hostname } = node
+  const earlierId = options.lost && !options.dryRun ? await findRunningRestore(manager, hostname) : undefined
+  if (earlierId !== undefined) {
+    getPrinter(options)(`The leader is already restoring the data of ${hostname}.`)
+    await followRemoval(manager, hostname, earlierId)
+    return getPrinter(options)(`${hostname} is no longer in the swarm.`)
+  }
   let api = manager
   let context = await examineContext(contextName)
   const short = await shortPaths(api)
@@ -99,18 +105,7 @@ export async function removeHost(
       if (context !== undefined) await saveContext(context, api)
       const request = { json: { ...json, rerunsJobs } }
       const { operationId } = await call(api, 'POST /skep/v1/backups/restore-lost', request)
-      setOutcome({ ...plan, operationId })
-      const { operation, moveIds } = await followLostRestore(api, operationId)
-      setOutcome({ ...plan, operationId, operation })
-      if (operation.state !== 'done')
-        throw wrongState(`${hostname} stays in the swarm. Remove the cause, and run this command again`)
-      if ((await followRecoveries(api, moveIds)) !== 0) process.exitCode = 1
-      const lacking =
-        lost?.unsaved.map(({ replica, volume }) => `${replica} still lacks ${short(volume)}`) ?? []
-      if (lacking.length > 0)
-        throw new Error(
-          `${hostname} is removed, but ${lacking.join(', and ')}, which has no backup: see 'skep status'`,
-        )
+      await followRemoval(api, hostname, operationId, plan)
     },
     async remove() {
       if (context !== undefined) await saveContext(context, api)
@@ -143,4 +138,35 @@ function awaitNodeState(
     const { State } = (await call(api, 'GET /nodes/{id}', { id })).Status
     return states.includes(State) ? undefined : `${hostname} is still ${State}`
   })
+}
+
+/** A second run must not plan again, because the leader may remove the node at any moment. */
+async function findRunningRestore(api: DaemonClient, hostname: string): Promise<string | undefined> {
+  const { operations } = await call(api, 'GET /skep/v1/operations')
+  const running = operations.filter(({ kind, state }) => kind === 'restore-lost' && state === 'running')
+  return running.find(({ subject }) => subject === hostname)?.id
+}
+
+/** @throws {SwarmError} if the node stays, or some data had no backup. */
+async function followRemoval(
+  api: DaemonClient,
+  hostname: string,
+  operationId: string,
+  plan = {},
+): Promise<void> {
+  setOutcome({ ...plan, operationId })
+  const { operation, moveIds } = await followLostRestore(api, operationId)
+  setOutcome({ ...plan, operationId, operation })
+  if (operation.state !== 'done')
+    throw wrongState(`${hostname} stays in the swarm. Remove the cause, and run this command again`)
+  if ((await followRecoveries(api, moveIds)) !== 0) process.exitCode = 1
+
+  const { backups } = await call(api, 'GET /skep/v1/backups')
+  const lacking = backups
+    .filter((backup) => backup.hostname === hostname && backup.lost.length > 0)
+    .map(({ name, lost }) => `${name} still lacks ${lost.join(' and ')}`)
+  if (lacking.length > 0)
+    throw wrongState(
+      `${hostname} is removed, but ${lacking.join(', and ')}, which has no backup: see 'skep status'`,
+    )
 }

@@ -114,6 +114,6 @@ export function cancelOperation(kinds: readonly OperationKind[], tx: Tx, id: str
     .filter((kind) => 'list' in kind)
     .find((kind) => kind.list(tx, tx.nowMs).some((operation) => operation.id === id))
   if (kind?.cancel === undefined)
-    throw wrongState(`the operation ${name} of ${subject} cannot be cancelled: wait for its end`)
+    throw wrongState(`the operation ${name} of ${subject} cannot be cancelled. ${status.message}`)
   kind.cancel(tx, id)
 }
