@@ -130,22 +130,30 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
 }
 
 /**
- * Names the copies of lost data that a move has left on other nodes, because they may have more than a backup.
+ * Lists the copies of lost data that a move has left on other nodes, with the command that goes on with each.
  * @param backupAtMs leaves out the copies that were given up before that time.
  */
+export function listOldCopies(view: View, replica: string, name: string, backupAtMs = 0) {
+  // A former standby's files would start read-only.
+  if (view.standbyPairs.get(parseServiceName(replica)) !== undefined) return []
+  return listCopies(view, parseVolumeName(name)).flatMap((copy) => {
+    const sinceMs = getOldSinceMs(copy) ?? 0
+    if (sinceMs <= backupAtMs || isDownOrRemoved(view, copy.nodeId)) return []
+    const command = argv('skep volume use', name, nodeArgument(view, copy))
+    return { hostname: copy.hostname, time: formatSecond(sinceMs), command }
+  })
+}
+
+/** Warns of the copies of `listOldCopies`, because they may have more than a backup. */
 export function describeOldCopies(
   view: View,
   replica: string,
   name: string,
   backupAtMs = 0,
 ): readonly string[] {
-  // A former standby's files would start read-only.
-  if (view.standbyPairs.get(parseServiceName(replica)) !== undefined) return []
-  return listCopies(view, parseVolumeName(name)).flatMap((copy) => {
-    const sinceMs = getOldSinceMs(copy) ?? 0
-    if (sinceMs <= backupAtMs || isDownOrRemoved(view, copy.nodeId)) return []
-    const command = quoteCommand(argv('skep volume use', name, nodeArgument(view, copy)))
-    const newer = backupAtMs === 0 ? '' : ', which is later than the backup'
-    return `${copy.hostname} still has ${name} as of ${formatSecond(sinceMs)}${newer}. To go on with those files, run ${command}`
-  })
+  const newer = backupAtMs === 0 ? '' : ', which is later than the backup'
+  return listOldCopies(view, replica, name, backupAtMs).map(
+    ({ hostname, time, command }) =>
+      `${hostname} still has ${name} as of ${time}${newer}. To go on with those files, run ${quoteCommand(command)}`,
+  )
 }

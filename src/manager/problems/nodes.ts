@@ -22,6 +22,7 @@ import type { View } from '../../store/schema.js'
 import { isCutOff, hasSettledState, findSuspects, type LostLink } from '../policy/broken-networks.js'
 import { hasRejoined, describeRestoreRemedy, findReplicaService, isRebuildable } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
+import { listOldCopies } from '../data/leases.js'
 import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -329,7 +330,14 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   if (copy === undefined) return []
   const kind = isRebuildable(view, copy) ? 'which only mirrors the primary' : 'which has no backup'
   const what = isNeeded(copy) ? kind : 'whose service was removed'
+  const oldCopies = isNeeded(copy)
+    ? copy.users.slice(0, 1).flatMap((user) => listOldCopies(view, user, copy.source))
+    : []
   return [
+    ...oldCopies.map(({ time, command }) => ({
+      text: `If it will not return, go on with the old copy of ${time}.`,
+      command,
+    })),
     {
       text: `If it will not return, give up the data in ${commandLine([copy.source])}, ${what}.`,
       command: argv('skep volume forget', copy.source, { '--node': name }),

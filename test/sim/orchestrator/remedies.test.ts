@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatProblemLines } from '../../../src/cli/status/text.js'
+import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { commandLinesIn, paste } from '../../lib/clients/paste.js'
 import { database, on, required, specOf, type World } from './data-world.js'
@@ -80,6 +81,20 @@ test('a dead node lists its consequences, and each of its steps leads to the nex
   }
   assert.equal(world.running(db).length, 1)
   assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'host', 'rm', dataNode])
+})
+
+test('a dead node without a backup first offers the copy that a move has left', async () => {
+  const { world, db, dataNode } = await database()
+  const other = world.store.view.nodes.list().find(({ id }) => id !== dataNode) ?? assert.fail()
+  await world.write((tx) => {
+    const { id } = ensureCopy(tx, { type: 'volume', source: 'data' }, other.id)
+    tx.update('localVolumes', id, { state: { kind: 'old', sinceMs: 1000 } })
+  })
+  await world.settled(world.setNodeState(dataNode, 'down'))
+  const [command = []] = paste(commandLinesIn(formatProblemLines(world.problems().open)))
+  assert.deepEqual(command, ['skep', 'volume', 'use', 'data', other.id])
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: other.id, marker: { atMs: 0 } }))
+  assert.equal(world.running(db).length, 1)
 })
 
 test('the consequences of an acknowledged problem get their own steps', async () => {
