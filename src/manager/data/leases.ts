@@ -11,6 +11,7 @@ import {
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
+import { isActivePassive } from '../../model/services/active-passive.js'
 import { argv, quoteCommand } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -134,8 +135,8 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
  * @param backupAtMs leaves out the copies that were given up before that time.
  */
 export function listOldCopies(view: View, replica: string, name: string, backupAtMs = 0) {
-  // A former standby's files would start read-only.
-  if (view.standbyPairs.get(parseServiceName(replica)) !== undefined) return []
+  // The files of a passive replica would start read-only.
+  if (isActivePassive(findReplicaService(view, replica)?.spec.Labels)) return []
   return listCopies(view, parseVolumeName(name)).flatMap((copy) => {
     const sinceMs = getOldSinceMs(copy) ?? 0
     if (sinceMs <= backupAtMs || isDownOrRemoved(view, copy.nodeId)) return []
