@@ -80,6 +80,9 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep volume rm hello_data --yes', /hello_data/],
 
   ['skep keys rotate --yes --backup-key-file ~/next.key', /^Replaced: root CA/m],
+  ['skep operation ls', /rotate-keys .* done /],
+  ['skep operation watch rotate-keys', /has replaced its keys/],
+  ['! skep operation cancel rotate-keys 2>&1', /has already ended/],
   ['skep drain host-3 --wait', /host-3/],
   ['skep host rm host-3 --yes', /host-3/],
   ['skep backup file --output ~/swarm.backup --key-file ~/swarm.key', /swarm\.backup/],

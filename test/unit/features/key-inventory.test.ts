@@ -37,7 +37,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
     'no secret',
   ],
   [/^services\.(outage\.response\.url|(errorResponses|probe\.responses)\.url|workingUrls)$/, 'no secret'],
-  [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],
+  [/\.Secret(ID|Name)$|^(deployments(\.attempt)?|operations|volumeMoves)\.author$/, 'no secret'],
   // Hashes of an image's name and owner.
   [/^localImages\.cacheKeys$/, 'no secret'],
   // The key of a work queue, such as a service's ID.
