@@ -422,7 +422,7 @@ describe('the plan of skep host rm', () => {
     assert.deepEqual([kinds, obstacles], ['demote h1, promote h4, restore h1', ''])
     assert.match(
       notes,
-      /db.1 gets data from the backup of noon.*WARNING: db.1 loses.*WARNING: cache has no backup/,
+      /db.1 gets data from the backup of noon.*WARNING: db.1 loses.*WARNING: cache has no backup/s,
     )
     assert.match(plan(dead, others, { lost }).obstacles, /still responds.*switch it off/)
     assert.match(plan(leader, followers, { lost }).obstacles, /still responds.*Leave out --lost/)
