@@ -1,4 +1,4 @@
-import { isIpv6, isTunnelAddress } from '../addresses.js'
+import { isIpv6, isTunnelAddress, tunnelDevice } from '../addresses.js'
 import {
   describeEntry,
   type EntryOf,
@@ -32,6 +32,13 @@ export interface Changes {
 const kinds = ['link', 'MTU', 'sysctl', 'address', 'neighbour', 'fdb entry', 'route', 'rule']
 const byKind = (a: NetworkEntry, b: NetworkEntry) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)
 
+/**
+ * VXLAN devices can send as soon as the tunnel has its address. Without the tunnel's route, their packets would take
+ * the default route unencrypted, so that address comes last.
+ */
+const isLast = ({ kind, device }: NetworkEntry) => kind === 'address' && device === tunnelDevice
+const byTurn = (a: NetworkEntry, b: NetworkEntry) => Number(isLast(a)) - Number(isLast(b)) || byKind(a, b)
+
 export function changesBetween(before: Entries, desired: Entries): Changes {
   const deletedLinks: string[] = []
   for (const [id, entry] of before) {
@@ -40,7 +47,7 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
       deletedLinks.push(entry.device)
   }
   const { missing, changed, foreign } = compare(withoutDevices(before, new Set(deletedLinks)), desired)
-  const needed = [...missing, ...changed].sort(byKind)
+  const needed = [...missing, ...changed].sort(byTurn)
   const settings = needed.filter((entry) => entry.kind !== 'link')
   const raised = missing.filter(
     (entry) => entry.kind === 'link' || entry.kind === 'address' || entry.kind === 'route',

@@ -5,6 +5,7 @@ import { formatMoveRemedy, getTunnelPort } from '../../../model/networks/tunnel-
 import { errorText } from '../../../model/errors.js'
 import { tunnelDevice } from '../addresses.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
+import { sysctlEntry } from '../netlink/entries.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { isUdpPortTaken } from '../ports/host-listeners.js'
 import { hasEncryptedPeers, isConnected, listPeers, type DeviceState } from './peers.js'
@@ -169,6 +170,8 @@ export class Tunnel {
     // After a restart of skepd, the MTU and the peers stay as they are until the managers' network state arrives.
     if (device === undefined || (tables !== undefined && this.#mtu !== mtu)) {
       await changeAll(this.#kernel, undefined, [
+        // Until the device has its address, the host would forward the decrypted packets to its default gateway.
+        { verb: 'set', entry: sysctlEntry(`net.ipv4.conf.${tunnelDevice}.forwarding`, '0') },
         { verb: 'set', entry: { kind: 'MTU', device: tunnelDevice, mtu } },
         { verb: 'bring up', device: tunnelDevice },
       ])

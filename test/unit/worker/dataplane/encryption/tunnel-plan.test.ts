@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
+import { changesBetween } from '../../../../../src/worker/dataplane/apply/compare.js'
+import { desiredEntries } from '../../../../../src/worker/dataplane/apply/entries.js'
 import { withTunnel } from '../../../../../src/worker/dataplane/encryption/tunnel-plan.js'
 import type { DesiredNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import { needs } from '../../../../lib/needs.js'
@@ -21,6 +23,14 @@ const plan = withTunnel(host, 2)
 test('packets for the other nodes’ tunnel addresses use the WireGuard device', () => {
   assert.deepEqual(plan.routes, [{ destination: '243.0.0.0/16', family: 4, device: 'skwg0' }])
   assert.deepEqual(plan.addresses, [...host.addresses, { device: 'skwg0', address: '243.0.0.2/32' }])
+})
+
+test('the tunnel has its route before its address, from which VXLAN devices send', () => {
+  const { add } = changesBetween(new Map(), desiredEntries(plan))
+  const kinds = add.flatMap((step) =>
+    'entry' in step && step.entry.device === 'skwg0' ? step.entry.kind : [],
+  )
+  assert.deepEqual(kinds, ['route', 'address'])
 })
 
 test(

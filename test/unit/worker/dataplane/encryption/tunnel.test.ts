@@ -207,12 +207,13 @@ test('the MTU is set only once wireguard-go has answered, because it sets its ow
   assert.deepEqual(steps, ['wireguard-go', 'private-key', 'set MTU skwg0 1320'])
 })
 
-test('a kernel device is created once, follows the MTU, and gets its port back', async () => {
+test('a kernel device is created once, forwards nothing, follows the MTU, and gets its port back', async () => {
   const kernel = new ScriptedKernel()
   const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   await tunnel.update(input())
   assert.deepEqual(kernel.take(/^host/), [
     'host: add link skwg0 type wireguard',
+    'host: set sysctl net.ipv4.conf.skwg0.forwarding 0',
     'host: set MTU skwg0 1420',
     'host: bring up skwg0',
   ])
@@ -224,6 +225,7 @@ test('a kernel device is created once, follows the MTU, and gets its port back',
   host.commands.length = 0
   await running.update({ ...input(tablesWith('a=')), mtu: 1300 })
   assert.deepEqual(host.commands, [
+    'host: set sysctl net.ipv4.conf.skwg0.forwarding 0',
     'host: set MTU skwg0 1300',
     'host: bring up skwg0',
     'wg set skwg0 listen-port 51820 peer a= persistent-keepalive 0',
