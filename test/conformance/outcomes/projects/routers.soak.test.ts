@@ -19,7 +19,7 @@ const inService = async (lab: Lab, project: string, service: string, command: st
 const describeBalancer = (name: string) => `
   ${name}:
     <<: *common
-    command: sh -c '/usr/sbin/keepalived -n -l -P -f /${name}.conf & exec nc -ll -p 80 -e echo ${name}'
+    command: sh -c 'rm -f /run/*.pid /var/run/*.pid; /usr/sbin/keepalived -n -l -P -f /${name}.conf & exec nc -ll -p 80 -e echo ${name}'
     configs: [{ source: ${name}, target: /${name}.conf }]`
 
 /** `/tmp/fault` makes an instance give up the address. */
