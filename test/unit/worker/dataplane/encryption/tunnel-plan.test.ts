@@ -27,9 +27,7 @@ test('packets for the other nodes’ tunnel addresses use the WireGuard device',
 
 test('the tunnel has its route before its address, from which VXLAN devices send', () => {
   const { add } = changesBetween(new Map(), desiredEntries(plan))
-  const kinds = add.flatMap((step) =>
-    'entry' in step && step.entry.device === 'skwg0' ? step.entry.kind : [],
-  )
+  const kinds = add.flatMap(({ entry }) => (entry?.device === 'skwg0' ? entry.kind : []))
   assert.deepEqual(kinds, ['route', 'address'])
 })
 
