@@ -36,7 +36,7 @@ export type OperationStep = (typeof operationSteps)[number]
 export interface OperationStatus {
   readonly state: (typeof operationStates)[number]
   readonly step: OperationStep
-  /** What it does now, for people. After its end: the result, and what stays. */
+  /** The current step, as text for users. After the end: the result, and the changes that remain. */
   readonly message: string
   /** Why it makes no progress. */
   readonly obstacle?: string
@@ -45,7 +45,7 @@ export interface OperationStatus {
 /** Long work that the leader does, and that has no record of its own. See `src/manager/operations/DESIGN.md`. */
 export interface StoredOperation extends Meta {
   readonly kind: OperationKindName
-  /** What it works on, such as a stack or a node. */
+  /** The target of the operation, such as a stack or a node. */
   readonly subject: string
   /** The stack whose users see it. */
   readonly stack?: string
@@ -54,7 +54,7 @@ export interface StoredOperation extends Meta {
   /** The operations that it has started, of any kind. */
   readonly childIds: readonly string[]
   readonly status: OperationStatus
-  /** What a user should know, although it does not stop the operation. */
+  /** Warnings that do not stop the operation. */
   readonly warnings?: readonly string[]
   /** Set once it has failed, or a user has cancelled it. */
   readonly undoReason?: string

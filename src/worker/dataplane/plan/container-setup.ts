@@ -1,4 +1,4 @@
-// What a container with NET_ADMIN has set up by itself. On a bridge, ARP would tell its peers. A router must be told.
+// A container with NET_ADMIN can add addresses and routes. A bridge learns them by ARP, but a router must be told.
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathNetwork, NetworkTable, NetworkTables } from '../../../model/networks/data-path.js'
 import { formatIp, getLastValue, isInSubnet, parseIp, parseIpSubnet } from '../../../model/networks/ip.js'

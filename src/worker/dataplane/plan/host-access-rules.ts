@@ -45,7 +45,7 @@ export function buildAccessTranslations(
         members.map(({ address, gatewayAddress }) => [gatewayAddress, showsAddresses && address] as const),
       ),
   )
-  // Who calls the host in `docker_gwbridge` is seen there.
+  // A container that calls the host in `docker_gwbridge` has its source address there.
   const called = new Set([...hostAddresses, ...gateways].filter((address) => address !== host))
   return [
     nftSet('sk_gateways', 'ipv4_addr', gateways),

@@ -49,7 +49,7 @@ export function parseSetup(input: SetupInput): ContainerSetup | undefined {
   }
   const hasPeer = routes.some(({ peer }) => peer !== undefined)
   if (addresses.size + routes.length > maxOwnEntries) {
-    // What the container meant for a VPN must not take the usual way out.
+    // Packets for a VPN must not take the default route.
     const nowhere = hasPeer ? [{ destination: '0.0.0.0/0', peer: '0.0.0.0' }] : []
     return { addresses: new Map(), routes: nowhere, isTooLarge: true }
   }
